@@ -75,9 +75,9 @@ def judged(stage: str, version: str, raw: Mapping[str, str]) -> Judged:
     return judge(by_name[stage], cell_of(version), raw, claims())
 
 
-def outcomes(stage: str, version: str, raw: Mapping[str, str]) -> dict[str, str]:
+def verdicts(stage: str, version: str, raw: Mapping[str, str]) -> dict[str, str]:
     """Return HELD, MISSED, FALSIFIED or UNKNOWN by claim ID."""
-    return {verdict.claim: verdict.outcome.value for verdict in judged(stage, version, raw).verdicts}
+    return {judgement.claim: judgement.verdict.value for judgement in judged(stage, version, raw).judgements}
 
 
 # --- damaging a capture -----------------------------------------------------------------------------------------------
@@ -85,7 +85,7 @@ def outcomes(stage: str, version: str, raw: Mapping[str, str]) -> dict[str, str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mutant:
-    """A change to a capture, and the expected outcome of each affected claim. Other claims keep their outcome.
+    """A change to a capture, and the expected verdict of each affected claim. Other claims keep their verdict.
 
     ``only_where`` restricts the mutant to the versions to which that claim applies.
     """
@@ -131,9 +131,9 @@ def check_mutant(stage: str, version: str, mutant: Mutant, raw: Raw | None = Non
     changed = dict(raw)
     mutant.change(changed)
     assert changed != raw, "the mutant changed nothing"
-    before = outcomes(stage, version, raw)
-    after = outcomes(stage, version, changed)
-    expected = {claim: outcome for claim, outcome in mutant.verdicts.items() if claim in before}
+    before = verdicts(stage, version, raw)
+    after = verdicts(stage, version, changed)
+    expected = {claim: verdict for claim, verdict in mutant.verdicts.items() if claim in before}
     assert set(expected.values()) <= {"FALSIFIED", "UNKNOWN"}
     assert {before[claim] for claim in expected} <= {"HELD", "MISSED"}
     assert after == {**before, **expected}

@@ -44,4 +44,4 @@ def decide(stage, raw, *expressions):
         f"```yaml\nid: c{index}\n{fields}\npredict: {json.dumps(text)}\nfalsify: {json.dumps(f'not ({text})')}\n```\n"
         for index, text in enumerate(expressions)
     ]
-    return judge(stage, cell_of("v1.37.1"), raw, parse_claims("".join(blocks))).verdicts
+    return judge(stage, cell_of("v1.37.1"), raw, parse_claims("".join(blocks))).judgements

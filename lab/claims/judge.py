@@ -11,7 +11,7 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, LabError, Missing, Outcome, Verdict
+from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
@@ -40,7 +40,7 @@ class Judged:
     observation: object | None
     view: Mapping[str, Any] | None
     problem: str
-    verdicts: tuple[Verdict, ...]
+    judgements: tuple[Judgement, ...]
 
 
 def judge(
@@ -65,33 +65,33 @@ def judge(
     other_views = [stage.view(other) for other in disturbance.alternatives] if disturbance else []
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
-    verdicts = []
+    judgements = []
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
             continue
         if claim.id in later:
-            verdicts.append(language.judge(claim, cell, None, LATER))
+            judgements.append(language.judge(claim, cell, None, LATER))
         else:
-            verdict = language.judge(claim, cell, view, cause)
+            judgement = language.judge(claim, cell, view, cause)
             if disturbance:
-                outcomes = {language.judge(claim, cell, other).outcome for other in other_views}
-                verdict = _allow_for(disturbance, verdict, outcomes)
+                verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
+                judgement = _allow_for(disturbance, judgement, verdicts)
             warning = write_warning(claim, stage, pods, steps)
-            verdicts.append(add_warning(verdict, warning))
-    return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))
+            judgements.append(add_warning(judgement, warning))
+    return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements))
 
 
-def _allow_for(disturbance: Disturbance, verdict: Verdict, outcomes: set[Outcome]) -> Verdict:
-    """Return the verdict only if it is the one of all ``outcomes`` that are possible without the disturbance."""
-    if verdict.outcome is Outcome.UNKNOWN:
-        return verdict
-    is_certain = outcomes == {verdict.outcome}
+def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:
+    """Return the verdict only if it is the one of all ``verdicts`` that are possible without the disturbance."""
+    if judgement.verdict is Verdict.UNKNOWN:
+        return judgement
+    is_certain = verdicts == {judgement.verdict}
     if is_certain and not disturbance.is_severe:
-        return verdict
+        return judgement
     doubt = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
     if is_certain or disturbance.keeps_verdicts:
-        return add_warning(verdict, doubt)
-    return replace(verdict, outcome=Outcome.UNKNOWN, reason=doubt)
+        return add_warning(judgement, doubt)
+    return replace(judgement, verdict=Verdict.UNKNOWN, reason=doubt)
 
 
 def _join_reasons(reasons: Sequence[str]) -> str:
@@ -99,12 +99,12 @@ def _join_reasons(reasons: Sequence[str]) -> str:
     return "; ".join(reason for reason in distinct if reason)
 
 
-def add_warning(verdict: Verdict, warning: str) -> Verdict:
+def add_warning(judgement: Judgement, warning: str) -> Judgement:
     """Return a verdict with a further warning, if that is not empty."""
     if not warning:
-        return verdict
+        return judgement
     return replace(
-        verdict, warning=_join_reasons([warning, verdict.warning]), reason=f"warning: {warning}; {verdict.reason}"
+        judgement, warning=_join_reasons([warning, judgement.warning]), reason=f"warning: {warning}; {judgement.reason}"
     )
 
 

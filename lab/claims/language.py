@@ -12,7 +12,7 @@ import yaml
 
 from lab.claims.blocks import Block, find_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
-from lab.core.model import Cell, Outcome, UsageError, Verdict, sha256_json
+from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
@@ -126,19 +126,19 @@ def list_expressions(claim: Claim) -> list[ast.expr]:
     return [compile_expression(text) for text in texts if text]
 
 
-def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "") -> Verdict:
+def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "") -> Judgement:
     """Return the verdict of a claim that :func:`applies` to the cell. Missing or invalid values give UNKNOWN.
 
     ``problem`` says why the view, or a value in it, is None. The cell's ``minor`` and ``version`` shadow its names.
     """
     if view is None:
-        outcome = Outcome.UNKNOWN
+        verdict = Verdict.UNKNOWN
         reason = problem or "there is no record to judge"
     else:
         predicted = evaluate_condition(claim.predict, cell, view)
         falsified = evaluate_condition(claim.falsify, cell, view)
-        outcome, reason = _decide_outcome(claim, predicted, falsified, problem)
-    return Verdict(claim=claim.id, outcome=outcome, reason=reason, claim_digest=claim.digest)
+        verdict, reason = _decide_verdict(claim, predicted, falsified, problem)
+    return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest)
 
 
 def evaluate_effect(effect: Effect, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
@@ -155,18 +155,18 @@ def evaluate_effect(effect: Effect, cell: Cell, view: Mapping[str, Any] | None) 
     return text, evaluate_condition(effect.good, cell, view).value
 
 
-def _decide_outcome(claim: Claim, predicted: Result, falsified: Result, problem: str) -> tuple[Outcome, str]:
+def _decide_verdict(claim: Claim, predicted: Result, falsified: Result, problem: str) -> tuple[Verdict, str]:
     if falsified.value is None:
-        return Outcome.UNKNOWN, _explain_undecided(falsified, problem)
+        return Verdict.UNKNOWN, _explain_undecided(falsified, problem)
     if falsified.value and predicted.value:
-        return Outcome.UNKNOWN, "claim contradicts itself"
+        return Verdict.UNKNOWN, "claim contradicts itself"
     if falsified.value:
-        return Outcome.FALSIFIED, f"falsified by {claim.falsify}{falsified.format_reads()}"
+        return Verdict.FALSIFIED, f"falsified by {claim.falsify}{falsified.format_reads()}"
     if predicted.value is None:
-        return Outcome.UNKNOWN, _explain_undecided(predicted, problem)
+        return Verdict.UNKNOWN, _explain_undecided(predicted, problem)
     if predicted.value:
-        return Outcome.HELD, f"as predicted{predicted.format_reads()}"
-    return Outcome.MISSED, f"predicted {claim.predict}{predicted.format_reads()}"
+        return Verdict.HELD, f"as predicted{predicted.format_reads()}"
+    return Verdict.MISSED, f"predicted {claim.predict}{predicted.format_reads()}"
 
 
 def _explain_undecided(result: Result, problem: str) -> str:

@@ -14,7 +14,7 @@ from lab.cli.provider_options import NodeFlags
 from lab.cli.results import ResultsOption
 from lab.cli.run_options import MAX_COST_HELP, Flags
 from lab.cli.setup import open_releases
-from lab.core.model import EXIT_OK, Cell, NodeError, Outcome, UsageError
+from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict
 from lab.terminal import console
 
 if TYPE_CHECKING:
@@ -153,7 +153,7 @@ class _Judge:
         console.say(f"Up to {describe_cost(self._lab, cost)}")
         check_cost(cost, self._max_cost)
 
-    def decide(self, cell: Cell) -> Outcome:
+    def decide(self, cell: Cell) -> Verdict:
         """Return the verdict on a release, measuring it unless a stored attempt can be reused."""
         from lab.report.versions import REFERENCE
         from lab.runner.plan import new_run_id
@@ -169,14 +169,14 @@ class _Judge:
             console.print_error(f"the search stopped at {cell.label}; see above")
             raise typer.Exit(code)
         [reading] = read_results(step, self._lab, reused)
-        verdict = next(verdict for verdict in reading.verdicts if verdict.claim == self._claim.id)
+        judgement = next(judgement for judgement in reading.judgements if judgement.claim == self._claim.id)
         self._require_comparable(reading)
         self._judged[cell] = reading
         name = f"{cell.label} {REFERENCE}" if reading.is_reference else cell.label
-        console.say(f"{name}: {verdict.outcome.value}")
-        if verdict.warning:
-            console.warn(verdict.warning)
-        return verdict.outcome
+        console.say(f"{name}: {judgement.verdict.value}")
+        if judgement.warning:
+            console.warn(judgement.warning)
+        return judgement.verdict
 
     def _require_comparable(self, reading: Reading) -> None:
         """Raise NodeError if the node differs from that of the first release, which no plan can rule out."""
@@ -219,7 +219,7 @@ def _serialize_change(change: VerdictChange | None) -> dict[str, object] | None:
 def _show_change(claim: Claim, change: VerdictChange) -> None:
     from lab.runner.bisect import build_links
 
-    before, after = change.outcomes
+    before, after = change.verdicts
     console.show(f"{claim.title}: {before.value} on {change.before}, {after.value} on {change.after}.")
     if change.between:
         console.show(f"Not judged, so the change may be there: {', '.join(change.between)}.")

@@ -122,16 +122,16 @@ def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
     """Return all verdicts as JSON objects."""
     objects = []
     for attempt in attempts:
-        for verdict in attempt.verdicts:
+        for judgement in attempt.judgements:
             objects.append(
                 {
                     "cell": attempt.cell.label,
                     "stage": attempt.stage,
-                    "claim": verdict.claim,
-                    "outcome": verdict.outcome.value,
-                    "reason": verdict.reason,
-                    "warning": verdict.warning,
-                    "claim_digest": verdict.claim_digest,
+                    "claim": judgement.claim,
+                    "outcome": judgement.verdict.value,
+                    "reason": judgement.reason,
+                    "warning": judgement.warning,
+                    "claim_digest": judgement.claim_digest,
                     "run": attempt.run_id,
                     "reference": attempt.is_reference,
                 }
@@ -236,8 +236,8 @@ def judge(
     rows = []
     for reading in sorted(readings, key=lambda reading: reading.is_reference):
         name = f"{reading.place} {REFERENCE}" if reading.is_reference else reading.place
-        for verdict in reading.verdicts:
-            rows.append([verdict.outcome.value, name, f"{verdict.claim}: {verdict.reason}"])
+        for judgement in reading.judgements:
+            rows.append([judgement.verdict.value, name, f"{judgement.claim}: {judgement.reason}"])
     if rows:
         console.show_table(["verdict", "attempt", "claim"], rows)
     if dry_run:

@@ -104,8 +104,8 @@ class RunReport:
                 _show_stage(finding, stage)
         opening = format_opening(finding)
         console.show(f"\n{opening}\n" if opening else "", "bold")
-        verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
-        _show_tables([build_effects_table(finding), verdicts])
+        judgements = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
+        _show_tables([build_effects_table(finding), judgements])
         if not with_values:
             for text in explain_gates(finding.group.cells):
                 console.show(f"{text}.")
@@ -281,7 +281,7 @@ def _list_notes(finding: Finding, stage: str) -> list[str]:
     comparison = finding.group.comparisons[stage]
     attempts = []
     for attempt in comparison.attempts:
-        is_reason = any(verdict.reason == attempt.problem for verdict in attempt.verdicts)
+        is_reason = any(judgement.reason == attempt.problem for judgement in attempt.judgements)
         attempts.append(replace(attempt, problem="") if is_reason else attempt)
     return list_notes(finding, replace(comparison, attempts=tuple(attempts)))
 

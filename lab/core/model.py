@@ -42,9 +42,9 @@ def combine_exit_codes(codes: Iterable[int]) -> int:
     return min(codes, key=_EXIT_PRECEDENCE.index, default=EXIT_OK)
 
 
-def get_exit_code(outcome: str) -> int:
-    """Return the exit code for the outcome of a verdict."""
-    return {"FALSIFIED": EXIT_FALSIFIED, "UNKNOWN": EXIT_UNKNOWN}.get(outcome, EXIT_OK)
+def get_exit_code(verdict: str) -> int:
+    """Return the exit code for a verdict."""
+    return {"FALSIFIED": EXIT_FALSIFIED, "UNKNOWN": EXIT_UNKNOWN}.get(verdict, EXIT_OK)
 
 
 _secrets: set[str] = set()
@@ -263,7 +263,7 @@ class Cell:
         return cls(distro=data["distro"], version=data["version"], gates=gates)
 
 
-class Outcome(enum.StrEnum):
+class Verdict(enum.StrEnum):
     """The result of judging a claim. MISSED means that the prediction was wrong but the claim is not falsified."""
 
     HELD = "HELD"
@@ -287,11 +287,11 @@ class Extended(dict[str, Any]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Verdict:
+class Judgement:
     """One claim judged against one attempt. A ``warning`` is also the start of the ``reason``."""
 
     claim: str
-    outcome: Outcome
+    verdict: Verdict
     reason: str
     claim_digest: str
     warning: str = ""

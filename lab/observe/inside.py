@@ -1,4 +1,4 @@
-"""What containers see: ``resourceFieldRef`` variables, memory-backed volumes and the outcome of a write."""
+"""What containers see: ``resourceFieldRef`` variables, memory-backed volumes and the result of a write."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ def _read_variable(record: Record | None, name: str) -> Sourced:
 
 
 def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
-    """Return the outcome in the running instance of a container, or in the last one if none runs."""
+    """Return the result in the running instance of a container, or in the last one if none runs."""
     if container.status.is_running:
         if not record:
             return Sourced()

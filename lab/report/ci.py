@@ -9,7 +9,7 @@ from typing import NamedTuple
 from xml.etree import ElementTree
 
 from lab.claims.language import applies
-from lab.core.model import Cell, Outcome
+from lab.core.model import Cell, Verdict
 from lab.report.finding import Finding
 from lab.report.selection import format_facts
 from lab.results.reading import Reading
@@ -18,7 +18,7 @@ COMPLETED = "stage completed"
 REFERENCE_NOTE = "This is a reference result that comes with the lab. You did not measure it."
 _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Characters that node output can contain but XML cannot represent, even escaped."""
-_ELEMENTS = {Outcome.FALSIFIED: "failure", Outcome.UNKNOWN: "error"}
+_ELEMENTS = {Verdict.FALSIFIED: "failure", Verdict.UNKNOWN: "error"}
 
 
 class _Result(NamedTuple):
@@ -79,10 +79,10 @@ def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
     cases: _Suite = {}
     if attempt.problem:
         cases[attempt.stage, COMPLETED] = _Result("error", attempt.problem)
-    for verdict in attempt.verdicts:
-        element = _ELEMENTS.get(verdict.outcome, "system-out")
-        text = f"{titles[verdict.claim]}\n{verdict.outcome.value}: {verdict.reason}"
-        cases[attempt.stage, verdict.claim] = _Result(element, text)
+    for judgement in attempt.judgements:
+        element = _ELEMENTS.get(judgement.verdict, "system-out")
+        text = f"{titles[judgement.claim]}\n{judgement.verdict.value}: {judgement.reason}"
+        cases[attempt.stage, judgement.claim] = _Result(element, text)
     return cases
 
 

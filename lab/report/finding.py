@@ -13,7 +13,7 @@ from typing import NamedTuple
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
-from lab.core.model import Cell, Outcome, Verdict
+from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
 from lab.report import article
 from lab.report.selection import Comparison, Group
@@ -30,14 +30,14 @@ MAX_UNKNOWN_CHARS = 300
 """The reason for an UNKNOWN ends with what to do."""
 SIGNS = {True: "✅ ", False: "❌ ", None: ""}
 """The prefix of a good, bad or neutral effect."""
-WORST_FIRST = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
+WORST_FIRST = (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.MISSED, Verdict.HELD)
 _SENTENCE_BREAK = re.compile(r"(?<=[\w`]{2}\.) (?=[A-Z])")
 
 
 class Remark(NamedTuple):
-    """A line about the claims that share an outcome and a reason."""
+    """A line about the claims that share a verdict and a reason."""
 
-    outcome: Outcome
+    verdict: Verdict
     text: str
 
 
@@ -136,21 +136,23 @@ class Finding:
     @property
     def has_only_held_claims(self) -> bool:
         """Whether no verdict is MISSED, FALSIFIED or UNKNOWN."""
-        return all(verdict.outcome is Outcome.HELD for attempt in self.group.attempts for verdict in attempt.verdicts)
+        return all(
+            judgement.verdict is Verdict.HELD for attempt in self.group.attempts for judgement in attempt.judgements
+        )
 
     @property
     def supplements_own_results(self) -> bool:
         """Whether this is the reference, and the user has results too."""
         return self.group.is_reference and not all(group.is_reference for group in self.others)
 
-    def verdicts(self) -> dict[str, dict[str, Verdict]]:
+    def judgements(self) -> dict[str, dict[str, Judgement]]:
         """Return the verdicts by claim and cell, in the order of CLAIM.md. Removed claims come last."""
-        by_claim: dict[str, dict[str, Verdict]] = {claim.id: {} for claim in self.claims}
+        by_claim: dict[str, dict[str, Judgement]] = {claim.id: {} for claim in self.claims}
         for attempt in self.group.attempts:
-            for verdict in attempt.verdicts:
-                by_cell = by_claim.setdefault(verdict.claim, {})
-                by_cell[attempt.cell.name] = verdict
-        return {claim: verdicts for claim, verdicts in by_claim.items() if verdicts}
+            for judgement in attempt.judgements:
+                by_cell = by_claim.setdefault(judgement.claim, {})
+                by_cell[attempt.cell.name] = judgement
+        return {claim: judgements for claim, judgements in by_claim.items() if judgements}
 
     def collect_headlines(self) -> dict[str, list[str]]:
         """Return the headlines that the results support, by stage."""
@@ -182,14 +184,14 @@ class Finding:
     def list_supporting_cells(self, claim: Claim) -> list[Cell]:
         """Return the leading cells that a claim's headline is true of."""
         failed = self._list_failed_cells(claim)
-        measured = self.verdicts().get(claim.id, {})
+        measured = self.judgements().get(claim.id, {})
         return [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
 
     def _list_failed_cells(self, claim: Claim) -> list[Cell]:
         """Return where any current results of the same owner do not support a claim's headline."""
-        supporting = {Outcome.HELD}
+        supporting = {Verdict.HELD}
         if article.has_effect_if_missed(claim):
-            supporting.add(Outcome.MISSED)
+            supporting.add(Verdict.MISSED)
         attempts = list(self.group.attempts)
         for group in self.others:
             for table in group.comparisons.values():
@@ -197,8 +199,8 @@ class Finding:
                     attempts.extend(table.attempts)
         cells = []
         for attempt in attempts:
-            for verdict in attempt.verdicts:
-                if verdict.claim == claim.id and verdict.outcome not in supporting:
+            for judgement in attempt.judgements:
+                if judgement.claim == claim.id and judgement.verdict not in supporting:
                     cells.append(attempt.cell)
         return cells
 
@@ -215,8 +217,8 @@ class Finding:
         """Describe the stages that failed without making a claim UNKNOWN."""
         lines = []
         for attempt in self.group.attempts:
-            outcomes = [verdict.outcome for verdict in attempt.verdicts]
-            if attempt.problem and Outcome.UNKNOWN not in outcomes:
+            verdicts = [judgement.verdict for judgement in attempt.judgements]
+            if attempt.problem and Verdict.UNKNOWN not in verdicts:
                 problem = textwrap.shorten(attempt.problem, MAX_REASON_CHARS)
                 lines.append(f"{attempt.stage} failed on {attempt.cell.label}: {problem}")
         return lines
@@ -297,8 +299,8 @@ class Finding:
 
         A miss can lie on either side of a prediction, so in general it does not tell whether the effect is there.
         """
-        verdicts = self.verdicts().get(claim.id, {})
-        missed = [name for name, verdict in verdicts.items() if verdict.outcome is Outcome.MISSED]
+        judgements = self.judgements().get(claim.id, {})
+        missed = [name for name, judgement in judgements.items() if judgement.verdict is Verdict.MISSED]
         cells = [cell for cell in self.group.cells if cell.name in missed]
         row = self.evaluate_effect(claim, cells)
         if row is None:
@@ -309,17 +311,17 @@ class Finding:
 
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
-        outcomes: Counter[Outcome | None] = Counter()
-        for by_cell in self.verdicts().values():
-            worst = get_worst(verdict.outcome for verdict in by_cell.values())
-            outcomes[worst] += 1
-        total = outcomes.total()
-        parts = [f"{outcomes[Outcome.HELD]} held"]
-        if missed := outcomes[Outcome.MISSED]:
+        verdicts: Counter[Verdict | None] = Counter()
+        for by_cell in self.judgements().values():
+            worst = get_worst(judgement.verdict for judgement in by_cell.values())
+            verdicts[worst] += 1
+        total = verdicts.total()
+        parts = [f"{verdicts[Verdict.HELD]} held"]
+        if missed := verdicts[Verdict.MISSED]:
             pronoun = "its" if missed == 1 else "their"
             parts.append(f"{missed} missed {pronoun} prediction")
-        falsified = outcomes[Outcome.FALSIFIED] or "none"
-        unknown = outcomes[Outcome.UNKNOWN] or "none"
+        falsified = verdicts[Verdict.FALSIFIED] or "none"
+        unknown = verdicts[Verdict.UNKNOWN] or "none"
         parts += [f"{falsified} falsified", f"{unknown} unknown"]
         unmeasured = sum(claim.stage not in self.group.comparisons for claim in self.claims)
         if unmeasured and not (self.group.is_superseded or self.supplements_own_results):
@@ -329,21 +331,21 @@ class Finding:
     def list_remarks(self) -> list[Remark]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
-        claims: dict[tuple[Outcome, str], list[str]] = {}
-        versions: dict[tuple[Outcome, str], list[str]] = {}
-        for claim, verdicts in self.verdicts().items():
-            for cell, verdict in verdicts.items():
-                if verdict.outcome is Outcome.HELD and not verdict.warning:
+        claims: dict[tuple[Verdict, str], list[str]] = {}
+        versions: dict[tuple[Verdict, str], list[str]] = {}
+        for claim, judgements in self.judgements().items():
+            for cell, judgement in judgements.items():
+                if judgement.verdict is Verdict.HELD and not judgement.warning:
                     continue
-                key = (verdict.outcome, _format_reason(verdict))
+                key = (judgement.verdict, _format_reason(judgement))
                 claims.setdefault(key, []).append(f"`{claim}`")
                 versions.setdefault(key, []).append(labels[cell])
         remarks = []
         for key in claims:
-            outcome, reason = key
+            verdict, reason = key
             text = f"{_join_distinct(claims[key])} on {join_names(versions[key])}: {reason}"
-            remarks.append(Remark(outcome, text))
-        return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.outcome))
+            remarks.append(Remark(verdict, text))
+        return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.verdict))
 
     def describe_run(self) -> str:
         """Describe the run: ``Measured on 17 December 2026 on local nodes (user-mode, 2 CPUs, 4096 MiB)``."""
@@ -390,14 +392,14 @@ def _join_distinct(names: Iterable[str]) -> str:
     return ", ".join(dict.fromkeys(names))
 
 
-def _format_reason(verdict: Verdict) -> str:
+def _format_reason(judgement: Judgement) -> str:
     """Return the reason as Markdown. Only its warning has markup.
 
     A warning starts the reason and ends with its remedy, so it does not count against the limit.
     """
-    limit = MAX_UNKNOWN_CHARS if verdict.outcome is Outcome.UNKNOWN else MAX_REASON_CHARS
-    reason = textwrap.shorten(verdict.reason, limit + len(verdict.warning))
-    return protect(reason).replace(protect(verdict.warning), verdict.warning, 1)
+    limit = MAX_UNKNOWN_CHARS if judgement.verdict is Verdict.UNKNOWN else MAX_REASON_CHARS
+    reason = textwrap.shorten(judgement.reason, limit + len(judgement.warning))
+    return protect(reason).replace(protect(judgement.warning), judgement.warning, 1)
 
 
 def build_findings(
@@ -430,9 +432,9 @@ def format_value(value: float | int | str | None) -> str:
     return f"{value:.4g}" if isinstance(value, float) else str(value)
 
 
-def get_worst(outcomes: Iterable[Outcome]) -> Outcome | None:
-    """Return the worst outcome, or None if there is none."""
-    return min(outcomes, key=WORST_FIRST.index, default=None)
+def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
+    """Return the worst verdict, or None if there is none."""
+    return min(verdicts, key=WORST_FIRST.index, default=None)
 
 
 def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from lab.claims.language import Claim, evaluate_effect
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
-from lab.core.model import Outcome, Verdict
+from lab.core.model import Judgement, Verdict
 from lab.report.finding import MAX_REASON_CHARS, WORST_FIRST
 from lab.results.reading import Reading
 from lab.stages import by_name
@@ -24,13 +24,13 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
 
     For example: ``quota: 2 claims held. A quota that forbids BestEffort pods: refuses it``.
     """
-    exceptions = [verdict for verdict in reading.verdicts if verdict.outcome is not Outcome.HELD]
-    exceptions.sort(key=lambda verdict: WORST_FIRST.index(verdict.outcome))
-    counts = _count_exceptions(exceptions, len(reading.verdicts))
+    exceptions = [judgement for judgement in reading.judgements if judgement.verdict is not Verdict.HELD]
+    exceptions.sort(key=lambda judgement: WORST_FIRST.index(judgement.verdict))
+    counts = _count_exceptions(exceptions, len(reading.judgements))
     if reading.problem:
         return f"{reading.stage}: {counts or 'no result'}; the stage failed"
-    counts = counts or _count_held(reading.verdicts)
-    if warnings := sum(bool(verdict.warning) for verdict in reading.verdicts):
+    counts = counts or _count_held(reading.judgements)
+    if warnings := sum(bool(judgement.warning) for judgement in reading.judgements):
         counts += f", {warnings} with a warning"
     effects = _list_effects(reading, claims)
     if effects and reading.is_complete:
@@ -38,21 +38,21 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
     elif exceptions:
         reason = textwrap.shorten(exceptions[0].reason, MAX_REASON_CHARS)
         finding = f"{exceptions[0].claim}: {reason}"
-    elif reading.verdicts:
-        finding = _join_first(_list_titles(reading.verdicts, claims), "; ")
+    elif reading.judgements:
+        finding = _join_first(_list_titles(reading.judgements, claims), "; ")
     else:
         finding = _describe_values(reading, labels)
     return " ".join(f"{reading.stage}: {counts}. {finding}".split())
 
 
-def _count_held(verdicts: Sequence[Verdict]) -> str:
-    return f"{count(len(verdicts), 'claim')} held" if verdicts else "no claims"
+def _count_held(judgements: Sequence[Judgement]) -> str:
+    return f"{count(len(judgements), 'claim')} held" if judgements else "no claims"
 
 
-def _count_exceptions(exceptions: Sequence[Verdict], total: int) -> str:
+def _count_exceptions(exceptions: Sequence[Judgement], total: int) -> str:
     parts = []
-    for outcome, names in group_pairs((verdict.outcome, verdict.claim) for verdict in exceptions).items():
-        parts.append(f"{len(names)} of {count(total, 'claim')} {outcome.value} ({_join_first(names, ', ')})")
+    for verdict, names in group_pairs((judgement.verdict, judgement.claim) for judgement in exceptions).items():
+        parts.append(f"{len(names)} of {count(total, 'claim')} {verdict.value} ({_join_first(names, ', ')})")
     return ", ".join(parts)
 
 
@@ -66,8 +66,8 @@ def _list_effects(reading: Reading, claims: Sequence[Claim]) -> list[str]:
     return [*by_goodness[False], *by_goodness[None], *by_goodness[True]]
 
 
-def _list_titles(verdicts: Sequence[Verdict], claims: Sequence[Claim]) -> list[str]:
-    judged = {verdict.claim for verdict in verdicts}
+def _list_titles(judgements: Sequence[Judgement], claims: Sequence[Claim]) -> list[str]:
+    judged = {judgement.claim for judgement in judgements}
     return [strip_markup(claim.title) for claim in claims if claim.id in judged]
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
-from lab.core.model import Cell, Outcome
+from lab.core.model import Cell, Verdict
 from lab.report import article
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import Column, Grid, fits_page, split
@@ -22,11 +22,11 @@ from lab.results.reading import Reading
 from lab.stages.common import admission
 from lab.stages.common.tables import Entry
 
-OUTCOME_LABELS = {
-    Outcome.HELD: "✅ held",
-    Outcome.MISSED: "⚠️ missed",
-    Outcome.FALSIFIED: "❌ falsified",
-    Outcome.UNKNOWN: "❓ unknown",
+VERDICT_LABELS = {
+    Verdict.HELD: "✅ held",
+    Verdict.MISSED: "⚠️ missed",
+    Verdict.FALSIFIED: "❌ falsified",
+    Verdict.UNKNOWN: "❓ unknown",
 }
 HOW_TO_READ = (
     "Each claim's prediction and falsification condition were recorded before the measurement. "
@@ -168,17 +168,17 @@ def _render_claims(finding: Finding) -> list[str]:
 
 def are_claims_collapsed(finding: Finding) -> bool:
     """Return whether there are too many claims for the first screen."""
-    return len(finding.verdicts()) > MAX_OPEN_CLAIMS and bool(finding.effects(finding.group.cells))
+    return len(finding.judgements()) > MAX_OPEN_CLAIMS and bool(finding.effects(finding.group.cells))
 
 
 def list_failures(finding: Finding) -> list[str]:
     """List falsified and unknown claims and outdated results. Reports never collapse these."""
     lines = []
     for remark in finding.list_remarks():
-        if remark.outcome is not Outcome.MISSED:
-            lines.append(_add_label(remark.outcome, remark.text))
+        if remark.verdict is not Verdict.MISSED:
+            lines.append(_add_label(remark.verdict, remark.text))
     for text in finding.list_failed_stages():
-        lines.append(_add_label(Outcome.UNKNOWN, protect(text)))
+        lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
     if suggestion := finding.suggest_missing():
         lines.append(suggestion)
     for text in finding.doubts:
@@ -188,8 +188,8 @@ def list_failures(finding: Finding) -> list[str]:
     return lines
 
 
-def _add_label(outcome: Outcome, text: str) -> str:
-    return f"{OUTCOME_LABELS[outcome]}: {text}"
+def _add_label(verdict: Verdict, text: str) -> str:
+    return f"{VERDICT_LABELS[verdict]}: {text}"
 
 
 def list_software_differences(finding: Finding) -> list[str]:
@@ -228,8 +228,8 @@ def list_misses(finding: Finding) -> list[str]:
             sentences = [f"`{claim.id}` missed its prediction.", effect, article.describe_same_miss(claim)]
             lines.append(" ".join(sentences).rstrip())
     for remark in finding.list_remarks():
-        if remark.outcome is Outcome.MISSED:
-            lines.append(_add_label(remark.outcome, remark.text))
+        if remark.verdict is Verdict.MISSED:
+            lines.append(_add_label(remark.verdict, remark.text))
     return lines
 
 
@@ -331,8 +331,8 @@ def build_claims_grid(finding: Finding) -> Grid:
     """Return a grid with a row per claim and a column per version."""
     titles = {claim.id: claim.title for claim in finding.claims}
     texts = {}
-    for claim, verdicts in finding.verdicts().items():
-        labels = {cell: OUTCOME_LABELS[verdict.outcome] for cell, verdict in verdicts.items()}
+    for claim, judgements in finding.judgements().items():
+        labels = {cell: VERDICT_LABELS[judgement.verdict] for cell, judgement in judgements.items()}
         title = titles.get(claim, "no longer in CLAIM.md")
         name = f"{title} (`{claim}`)"
         texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in finding.ordered_cells]
@@ -425,12 +425,12 @@ def _explain_replacement(old: Reading, new: Reading) -> str:
 
 
 def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:
-    outcomes = {verdict.claim: verdict.outcome for verdict in new.verdicts}
+    verdicts = {judgement.claim: judgement.verdict for judgement in new.judgements}
     changes = []
-    for verdict in old.verdicts:
-        outcome = outcomes.get(verdict.claim, verdict.outcome)
-        if outcome is not verdict.outcome:
-            changes.append(f"{verdict.claim} was {verdict.outcome.value}, now {outcome.value}")
+    for judgement in old.judgements:
+        verdict = verdicts.get(judgement.claim, judgement.verdict)
+        if verdict is not judgement.verdict:
+            changes.append(f"{judgement.claim} was {judgement.verdict.value}, now {verdict.value}")
     return changes
 
 

@@ -93,7 +93,7 @@ def _hash_results(selection: Selection) -> str:
                     "started": attempt.started,
                     "is_edited": bool(table.changes),
                     "is_verified": not table.experiment_error,
-                    "verdicts": {verdict.claim: verdict.outcome.value for verdict in attempt.verdicts},
+                    "verdicts": {judgement.claim: judgement.verdict.value for judgement in attempt.judgements},
                 }
     excluded = sorted(selection.list_excluded_names())
     return sha256_json({"shown": shown, "excluded": excluded})[:_DIGEST_CHARS]

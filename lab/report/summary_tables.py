@@ -33,10 +33,10 @@ class _Attempt(NamedTuple):
         return f"attempt {self.number} of {self.stage} on {self.cell}"
 
 
-class _Verdict(NamedTuple):
+class _Judgement(NamedTuple):
     claim: str
     cell: str
-    outcome: str
+    verdict: str
 
 
 def is_unmarked(text: str) -> bool:
@@ -52,29 +52,29 @@ def has_tables(text: str) -> bool:
 def find_difference(text: str, selection: Selection, notes: str) -> str:
     """Describe the first difference in attempts, verdicts or changed inputs; an empty string if there is none."""
     attempts = set()
-    verdicts = set()
+    judgements = set()
     for attempt in selection.attempts:
         cell = attempt.cell.label
         attempts.add(_Attempt(attempt.stage, cell, str(attempt.number), attempt.run_id))
-        for verdict in attempt.verdicts:
-            verdicts.add(_Verdict(verdict.claim, cell, verdict.outcome.value))
+        for judgement in attempt.judgements:
+            judgements.add(_Judgement(judgement.claim, cell, judgement.verdict.value))
     if other_attempts := attempts ^ _read_attempts(text):
         return f"{max(other_attempts)} was added, replaced or removed"
     excluded = set(selection.list_excluded_names()) ^ set(_ATTEMPT_NAME.findall(text))
     if other_names := excluded - set(_ATTEMPT_NAME.findall(notes)):
         return f"{min(other_names)} was added or removed"
     written = set(_read_verdicts(text))
-    if verdicts != written:
-        return _describe_verdicts(written - verdicts, verdicts - written)
+    if judgements != written:
+        return _describe_verdicts(written - judgements, judgements - written)
     edited = _list_edited_inputs(selection)
     if bool(edited) != bool(_CHANGED.search(text)):
         return f"the experiment's inputs have changed: {', '.join(edited) or 'they are those of the results again'}"
     return ""
 
 
-def _describe_verdicts(before: set[_Verdict], now: set[_Verdict]) -> str:
-    old = {(verdict.claim, verdict.cell): verdict.outcome for verdict in before}
-    new = {(verdict.claim, verdict.cell): verdict.outcome for verdict in now}
+def _describe_verdicts(before: set[_Judgement], now: set[_Judgement]) -> str:
+    old = {(judgement.claim, judgement.cell): judgement.verdict for judgement in before}
+    new = {(judgement.claim, judgement.cell): judgement.verdict for judgement in now}
     first, *others = sorted(old | new)
     claim, cell = first
     change = f"it was {old.get(first, 'absent')} and is {new.get(first, 'absent')}"
@@ -109,7 +109,7 @@ def _read_first_attempts(text: str) -> Iterator[_Attempt]:
             yield _Attempt(stage, item["cell"], item["number"], item["run"])
 
 
-def _read_verdicts(text: str) -> Iterator[_Verdict]:
+def _read_verdicts(text: str) -> Iterator[_Judgement]:
     for header, row in _read_rows(text):
         if header[:2] == ["claim", "title"]:
             claim = row[0]
@@ -123,7 +123,7 @@ def _read_verdicts(text: str) -> Iterator[_Verdict]:
             if label != "-":
                 # Later releases put a symbol before the word.
                 _, _, word = label.rpartition(" ")
-                yield _Verdict(claim, cell, word.upper())
+                yield _Judgement(claim, cell, word.upper())
 
 
 def _read_rows(text: str) -> Iterator[tuple[list[str], list[str]]]:

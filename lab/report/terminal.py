@@ -8,7 +8,7 @@ from rich.cells import cell_len
 
 from lab.core.formatting import align
 from lab.core.markdown import strip_markup
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.report.finding import SIGNS, WORST_FIRST, Finding
 from lab.report.grids import Grid, split
 from lab.report.pivot import build_grids
@@ -78,17 +78,17 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
     The cause of a failed stage is given for its first claim only.
     """
     labels = {cell.name: name_exactly(cell) for cell in finding.group.cells}
-    verdicts = finding.verdicts()
+    judgements = finding.judgements()
     causes = {attempt.problem for attempt in finding.group.attempts if attempt.problem}
     shown: set[tuple[str, str, str]] = set()
     rows = []
-    for outcome, claim in product(WORST_FIRST, finding.claims):
+    for verdict, claim in product(WORST_FIRST, finding.claims):
         versions_by_reason: dict[str, list[str]] = {}
-        for cell, verdict in verdicts.get(claim.id, {}).items():
-            is_notable = outcome is not Outcome.HELD or verdict.warning
-            if verdict.outcome is outcome and (with_held or is_notable):
-                reason = f": {verdict.reason}" if with_values or is_notable else ""
-                if verdict.reason in causes:
+        for cell, judgement in judgements.get(claim.id, {}).items():
+            is_notable = verdict is not Verdict.HELD or judgement.warning
+            if judgement.verdict is verdict and (with_held or is_notable):
+                reason = f": {judgement.reason}" if with_values or is_notable else ""
+                if judgement.reason in causes:
                     if (cell, claim.stage, reason) in shown:
                         reason = SAME_CAUSE
                     shown.add((cell, claim.stage, reason))
@@ -96,8 +96,8 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:
             title = claim.title
-            if outcome is Outcome.MISSED and (effect := finding.describe_missed_effect(claim)):
+            if verdict is Verdict.MISSED and (effect := finding.describe_missed_effect(claim)):
                 title += f"\n{strip_markup(effect)}"
             text = "\n  ".join([title, *lines])
-            rows.append([outcome.value, text])
+            rows.append([verdict.value, text])
     return ["Verdict", "Claim"], rows

@@ -122,8 +122,8 @@ def _read_verdicts(attempt: Attempt) -> PriorClaims | None:
         return None
     record = json.loads((attempt.path / "verdict.json").read_bytes())
     digests = set()
-    for verdict in record["verdicts"]:
-        is_late = any(reason in verdict["reason"] for reason in _LATE)
+    for judgement in record["verdicts"]:
+        is_late = any(reason in judgement["reason"] for reason in _LATE)
         if not is_late:
-            digests.add(verdict["claim_digest"])
+            digests.add(judgement["claim_digest"])
     return PriorClaims(frozenset(digests))

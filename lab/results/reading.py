@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.claims import history
 from lab.claims.judge import add_warning, judge
-from lab.core.model import EXIT_UNKNOWN, Outcome, Verdict, combine_exit_codes, get_exit_code
+from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
 from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
@@ -23,38 +23,38 @@ class _Caveat:
 
     rule: OldRule
     name: str
-    aspect: Callable[[Verdict], object]
+    aspect: Callable[[Judgement], object]
     warning: str
 
-    def apply(self, verdict: Verdict, by_old_rule: Verdict, by_current_rule: Verdict) -> Verdict:
+    def apply(self, judgement: Judgement, by_old_rule: Judgement, by_current_rule: Judgement) -> Judgement:
         if self.aspect(by_old_rule) == self.aspect(by_current_rule):
-            return verdict
-        return add_warning(verdict, self.warning)
+            return judgement
+        return add_warning(judgement, self.warning)
 
 
 _CAVEATS = (
     _Caveat(
         rule=OldRule.WHOLE_TAILS,
         name="log_tail",
-        aspect=attrgetter("outcome"),
+        aspect=attrgetter("verdict"),
         warning="log_tail is full, and its release did not record if lines were dropped: measure again",
     ),
     _Caveat(
         rule=OldRule.WRITTEN_RESTARTS,
         name="restarts",
-        aspect=attrgetter("outcome", "reason"),
+        aspect=attrgetter("verdict", "reason"),
         warning="its release counted an eviction as a restart, and this one does not: measure again",
     ),
     _Caveat(
         rule=OldRule.UNSTARTED_RESTARTS,
         name="restarts",
-        aspect=attrgetter("outcome"),
+        aspect=attrgetter("verdict"),
         warning="its release counted 0 restarts for a container that never started: ask for its state instead",
     ),
     _Caveat(
         rule=OldRule.ONLY_SNAPSHOTS,
         name="became_ready",
-        aspect=attrgetter("outcome"),
+        aspect=attrgetter("verdict"),
         warning="its release looked only at the end of each step, and could miss a brief readiness: measure again",
     ),
 )
@@ -67,7 +67,7 @@ class Reading(Attempt):
     observation: object | None
     view: Mapping[str, Any] | None
     problem: str
-    verdicts: tuple[Verdict, ...]
+    judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
     """Whether there is no record of the claims that existed when the attempt started."""
 
@@ -76,12 +76,12 @@ class Reading(Attempt):
         """Whether the stage ended without a problem and no verdict is UNKNOWN."""
         if self.problem:
             return False
-        return all(verdict.outcome is not Outcome.UNKNOWN for verdict in self.verdicts)
+        return all(judgement.verdict is not Verdict.UNKNOWN for judgement in self.judgements)
 
     @property
     def exit_code(self) -> int:
         """The exit code of a run with only this attempt. A failed stage is unknown even without claims."""
-        codes = [get_exit_code(verdict.outcome) for verdict in self.verdicts]
+        codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
         if not self.is_complete:
             codes.append(EXIT_UNKNOWN)
         return combine_exit_codes(codes)
@@ -98,19 +98,19 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     stage = by_name[attempt.stage]
     raw = read_with_rules(attempt, claims.path.parent)
     judged = judge(stage, attempt.cell, raw, claims.claims, later)
-    verdicts = judged.verdicts
+    judgements = judged.judgements
     for caveat in _CAVEATS:
         if caveat.rule in raw and caveat.name in claims.text:
             without_rule = {name: text for name, text in raw.items() if name != caveat.rule}
             current = judge(stage, attempt.cell, without_rule, claims.claims, later)
-            verdicts = tuple(map(caveat.apply, verdicts, judged.verdicts, current.verdicts))
+            judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements))
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,
-        verdicts=verdicts,
-        claims_assumed=bool(is_assumed and judged.verdicts),
+        judgements=judgements,
+        claims_assumed=bool(is_assumed and judged.judgements),
     )
 
 

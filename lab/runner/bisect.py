@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.model import Outcome, UsageError
+from lab.core.model import UsageError, Verdict
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import fetch_newest_patch
 from lab.results.identity import supplies
@@ -20,16 +20,16 @@ class VerdictChange:
 
     before: str
     after: str
-    outcomes: tuple[Outcome, Outcome]
+    verdicts: tuple[Verdict, Verdict]
     between: tuple[str, ...]
 
 
-def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> VerdictChange | None:
+def search(releases: Sequence[str], judge: Callable[[str], Verdict]) -> VerdictChange | None:
     """Find where the verdict changes, skipping UNKNOWN releases. Return None if both ends have the same verdict."""
     first = judge(releases[0])
     last = judge(releases[-1])
-    for release, outcome in ((releases[0], first), (releases[-1], last)):
-        if outcome is Outcome.UNKNOWN:
+    for release, verdict in ((releases[0], first), (releases[-1], last)):
+        if verdict is Verdict.UNKNOWN:
             raise UsageError(f"the claim is UNKNOWN on {release}: choose a first and last release that have a verdict")
     if first is last:
         return None
@@ -37,16 +37,16 @@ def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> VerdictC
     high = len(releases) - 1
     unknown: set[int] = set()
     while (middle := _choose_middle(low, high, unknown)) is not None:
-        outcome = judge(releases[middle])
-        if outcome is Outcome.UNKNOWN:
+        verdict = judge(releases[middle])
+        if verdict is Verdict.UNKNOWN:
             unknown.add(middle)
-        elif outcome is first:
+        elif verdict is first:
             low = middle
         else:
             high = middle
-            last = outcome
+            last = verdict
     between = tuple(releases[low + 1 : high])
-    return VerdictChange(before=releases[low], after=releases[high], outcomes=(first, last), between=between)
+    return VerdictChange(before=releases[low], after=releases[high], verdicts=(first, last), between=between)
 
 
 def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:

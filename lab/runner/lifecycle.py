@@ -76,7 +76,7 @@ def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
             yield node
         run.end_phase("removal")
     finally:
-        # The record only feeds estimates, so a failure to write it must not replace the outcome.
+        # The record only feeds estimates, so a failure to write it must not replace the result.
         with suppress(OSError):
             run.store_durations()
 

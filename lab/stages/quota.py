@@ -88,7 +88,7 @@ class QuotaAdmission:
 
     @property
     def answer(self) -> str | None:
-        """The outcome, or None if the dry run, the creation and the pod list disagree."""
+        """The result, or None if the dry run, the creation and the pod list disagree."""
         meaning = self.create.meaning
         is_admitted = meaning == "admitted"
         if self.dry_run.meaning != meaning or self.stored != is_admitted:
@@ -152,7 +152,7 @@ RECORD = Record[Answers]([Collection("pods", POD, lambda answers: answers.pods, 
 
 
 def tables(answers: Answers, labels: Labels) -> list[Table]:
-    """Return the outcome for every pod, and that of the dry run if any differs."""
+    """Return the result for every pod, and that of the dry run if any differs."""
     tones: dict[str | None, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):

@@ -382,9 +382,9 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
     (file,) = raw
     raw[file] = json.dumps(json.loads(raw[file]) | {"substitutions": ["checks: dropped"]})
 
-    (verdict,) = judge(by_name["steps"], cell_of("v1.37.1"), raw, [build_claim(expression)]).verdicts
-    assert "liveness probe" in verdict.warning
-    assert planned == f"claim c: {verdict.warning}"
+    (judgement,) = judge(by_name["steps"], cell_of("v1.37.1"), raw, [build_claim(expression)]).judgements
+    assert "liveness probe" in judgement.warning
+    assert planned == f"claim c: {judgement.warning}"
 
 
 def test_the_bundled_experiment_has_no_warning():
@@ -398,18 +398,18 @@ def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, 
     junit = tmp_path / "junit.xml"
 
     assert main(["summary", str(folder), "--json", "--junit", str(junit)]) == 0
-    verdicts = json.loads(capfd.readouterr().out)
+    judgements = json.loads(capfd.readouterr().out)
     assert main(["judge", str(folder), "--dry-run"]) == 0
     terminal = " ".join(capfd.readouterr().out.split())
 
     assert len(Store(folder / "results").attempts()) == 1
-    assert {item["claim"]: (item["outcome"], bool(item["warning"])) for item in verdicts} == {
+    assert {item["claim"]: (item["outcome"], bool(item["warning"])) for item in judgements} == {
         "exits-on-sigterm": ("FALSIFIED", True),
         "not-restarted": ("HELD", True),
         "best-effort": ("HELD", False),
     }
-    assert [f"claim {item['claim']}: {item['warning']}" for item in verdicts if item["warning"]] == planned
+    assert [f"claim {item['claim']}: {item['warning']}" for item in judgements if item["warning"]] == planned
     assert terminal.count("warning:") == 2
-    for item in verdicts:
+    for item in judgements:
         assert item["warning"] in junit.read_text()
         assert item["warning"] in (folder / "results/summary.md").read_text().replace("\\", "")

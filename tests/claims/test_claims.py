@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.claims import language as claims
-from lab.core.model import Cell, Gate, Outcome, UsageError
+from lab.core.model import Cell, Gate, UsageError, Verdict
 
 CELL = Cell(distro="upstream", version="v1.36.3")
 VALID = """\
@@ -47,14 +47,14 @@ def claim(predict="x == 1", falsify="x == 2", when="True", **changes):
     return dataclasses.replace(base, **changes)
 
 
-def outcome(predict, falsify, view):
-    return claims.judge(claim(predict, falsify), CELL, view).outcome
+def verdict(predict, falsify, view):
+    return claims.judge(claim(predict, falsify), CELL, view).verdict
 
 
 def truth(expression, view=None, cell=CELL):
     """Return the value of an expression, or the reason why it is neither true nor false."""
-    verdict = claims.judge(claim(expression, "1 == 2"), cell, view or {})
-    return {Outcome.HELD: True, Outcome.MISSED: False}.get(verdict.outcome, verdict.reason)
+    judgement = claims.judge(claim(expression, "1 == 2"), cell, view or {})
+    return {Verdict.HELD: True, Verdict.MISSED: False}.get(judgement.verdict, judgement.reason)
 
 
 def block(**changes):
@@ -317,9 +317,9 @@ def test_expression_values(expression, expected):
 )
 def test_an_undecidable_expression_is_unknown_with_the_reason(expression, part):
     for predict, falsify in ((expression, "1 == 2"), ("1 == 1", expression)):
-        verdict = claims.judge(claim(predict, falsify), CELL, VIEW)
-        assert verdict.outcome is Outcome.UNKNOWN
-        assert part in verdict.reason
+        judgement = claims.judge(claim(predict, falsify), CELL, VIEW)
+        assert judgement.verdict is Verdict.UNKNOWN
+        assert part in judgement.reason
 
 
 @pytest.mark.parametrize("missing", [None, float("nan"), float("inf")])
@@ -355,8 +355,8 @@ def test_an_undecidable_expression_is_unknown_with_the_reason(expression, part):
 )
 def test_every_access_to_a_missing_value_is_unknown(expression, missing):
     view = {"a": {"b": missing, "list": [0, missing]}, "deep": [[{"x": [missing]}]]}
-    assert outcome(expression, "1 == 2", view) is Outcome.UNKNOWN
-    assert outcome("1 == 1", expression, view) is Outcome.UNKNOWN
+    assert verdict(expression, "1 == 2", view) is Verdict.UNKNOWN
+    assert verdict("1 == 1", expression, view) is Verdict.UNKNOWN
 
 
 def test_operators_short_circuit_as_in_python():
@@ -386,26 +386,26 @@ def test_a_value_of_a_non_json_type_is_unknown():
 
 @pytest.mark.parametrize(
     ("x", "expected"),
-    [(1, Outcome.HELD), (5, Outcome.MISSED), (9, Outcome.FALSIFIED), (None, Outcome.UNKNOWN)],
+    [(1, Verdict.HELD), (5, Verdict.MISSED), (9, Verdict.FALSIFIED), (None, Verdict.UNKNOWN)],
 )
-def test_the_four_outcomes(x, expected):
-    verdict = claims.judge(claim("x < 3", "x > 7"), CELL, {"x": x})
-    assert verdict.outcome is expected
-    assert (verdict.claim, verdict.claim_digest) == ("c", claim("x < 3", "x > 7").digest)
+def test_the_four_verdicts(x, expected):
+    judgement = claims.judge(claim("x < 3", "x > 7"), CELL, {"x": x})
+    assert judgement.verdict is expected
+    assert (judgement.claim, judgement.claim_digest) == ("c", claim("x < 3", "x > 7").digest)
 
 
 def test_the_articles_cpu_prediction_was_missed_and_not_falsified():
     cpu = claim("median(ratios) < 0.10", "median(ratios) >= 0.50")
-    verdict = claims.judge(cpu, CELL, {"ratios": [0.106, 0.143, 0.12]})
-    assert verdict.outcome is Outcome.MISSED
-    assert cpu.predict in verdict.reason
-    assert "ratios[0]=0.106" in verdict.reason
+    judgement = claims.judge(cpu, CELL, {"ratios": [0.106, 0.143, 0.12]})
+    assert judgement.verdict is Verdict.MISSED
+    assert cpu.predict in judgement.reason
+    assert "ratios[0]=0.106" in judgement.reason
 
 
 def test_reasons_quote_expression_and_values():
-    verdict = claims.judge(claim("a.x == 1", "a.x > 7 and minor == 36"), CELL, {"a": {"x": 9, "y": 3}})
-    assert "a.x > 7 and minor == 36" in verdict.reason
-    assert verdict.reason.endswith("a.x=9, minor=36")
+    judgement = claims.judge(claim("a.x == 1", "a.x > 7 and minor == 36"), CELL, {"a": {"x": 9, "y": 3}})
+    assert "a.x > 7 and minor == 36" in judgement.reason
+    assert judgement.reason.endswith("a.x=9, minor=36")
     assert claims.judge(claim("a.x == 9", "a.x > 9"), CELL, {"a": {"x": 9}}).reason.endswith("a.x=9")
 
 
@@ -430,20 +430,20 @@ def test_long_values_are_truncated_in_reasons():
 
 
 def test_a_claim_that_contradicts_itself_is_unknown():
-    verdict = claims.judge(claim("x > 1", "x > 2"), CELL, {"x": 3})
-    assert (verdict.outcome, verdict.reason) == (Outcome.UNKNOWN, "claim contradicts itself")
+    judgement = claims.judge(claim("x > 1", "x > 2"), CELL, {"x": 3})
+    assert (judgement.verdict, judgement.reason) == (Verdict.UNKNOWN, "claim contradicts itself")
 
 
 def test_only_a_true_falsifier_decides_without_the_prediction():
-    assert outcome("missing == 1", "x > 2", {"x": 3}) is Outcome.FALSIFIED
-    assert outcome("missing == 1", "x > 2", {"x": 1}) is Outcome.UNKNOWN
-    assert outcome("x == 1", "missing == 2", {"x": 1}) is Outcome.UNKNOWN
-    assert outcome("x == 9", "missing == 2", {"x": 1}) is Outcome.UNKNOWN
+    assert verdict("missing == 1", "x > 2", {"x": 3}) is Verdict.FALSIFIED
+    assert verdict("missing == 1", "x > 2", {"x": 1}) is Verdict.UNKNOWN
+    assert verdict("x == 1", "missing == 2", {"x": 1}) is Verdict.UNKNOWN
+    assert verdict("x == 9", "missing == 2", {"x": 1}) is Verdict.UNKNOWN
 
 
 def test_a_missing_view_is_unknown_with_the_given_reason():
     assert claims.judge(claim(), CELL, None, "text cut short").reason == "text cut short"
-    assert claims.judge(claim(), CELL, None).outcome is Outcome.UNKNOWN
+    assert claims.judge(claim(), CELL, None).verdict is Verdict.UNKNOWN
     assert claims.judge(claim(), CELL, None).reason
 
 
@@ -488,11 +488,11 @@ def test_a_claim_that_reads_a_missing_value_never_holds(view, data):
     path = data.draw(st.sampled_from(paths))
     top = path.split("[")[0]
     whole = data.draw(st.sampled_from([f"{path} == {path}", f"same({top}, {top})", f"[{top}] != []"]))
-    assert outcome(whole, "1 == 2", view) is Outcome.HELD
+    assert verdict(whole, "1 == 2", view) is Verdict.HELD
     incomplete = copy.deepcopy(view)
     dig(incomplete, path, replace=None)
-    assert outcome(whole, "1 == 2", incomplete) is Outcome.UNKNOWN
-    assert outcome("1 == 1", f"not ({whole})", incomplete) is Outcome.UNKNOWN
+    assert verdict(whole, "1 == 2", incomplete) is Verdict.UNKNOWN
+    assert verdict("1 == 1", f"not ({whole})", incomplete) is Verdict.UNKNOWN
 
 
 @given(VIEWS)

@@ -12,7 +12,7 @@ import pytest
 from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, judge
 from lab.core.masks import format_mask
-from lab.core.model import Cell, Outcome
+from lab.core.model import Cell, Verdict
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.experiment.masking import Masker
@@ -141,17 +141,17 @@ def generate_text(chance):
 
 
 def compare_verdicts(grammar, whole, stored):
-    """Return the outcome of a generated claim on the stored view, after checking it against the whole one."""
+    """Return the verdict of a generated claim on the stored view, after checking it against the whole one."""
     condition = grammar["c"]
     claim = Claim(id="c", stage="steps", title="", when="True", predict=condition, falsify=f"not ({condition})", line=1)
-    outcome = judge(claim, CELL, stored).outcome
-    assert outcome in (Outcome.UNKNOWN, judge(claim, CELL, whole).outcome), (condition, whole, stored)
-    return outcome
+    verdict = judge(claim, CELL, stored).verdict
+    assert verdict in (Verdict.UNKNOWN, judge(claim, CELL, whole).verdict), (condition, whole, stored)
+    return verdict
 
 
 def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
     chance = random.Random(1)
-    outcomes = Counter()
+    verdicts = Counter()
     for _ in range(2000):
         whole = {"x": generate_text(chance), "y": generate_text(chance)}
         is_old = chance.random() < 0.3
@@ -162,13 +162,13 @@ def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
             masked = text.replace(text[start:end], "***" if is_old else MASK)
             stored[name] = chance.choice([reader.read(masked), reader.read_start(text[:start] + "…")])
         grammar = Grammar(chance, list(whole), list(whole.values()))
-        outcomes[compare_verdicts(grammar, whole, stored)] += 1
-    assert min(outcomes[Outcome.HELD], outcomes[Outcome.FALSIFIED]) > 30
+        verdicts[compare_verdicts(grammar, whole, stored)] += 1
+    assert min(verdicts[Verdict.HELD], verdicts[Verdict.FALSIFIED]) > 30
 
 
 def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_text():
     chance = random.Random(3)
-    outcomes = Counter()
+    verdicts = Counter()
     for _ in range(300):
         secrets = {"user": generate_text(chance), "password": generate_text(chance)}
         masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": secrets}])
@@ -177,8 +177,8 @@ def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_tex
         stored = TextReader().read_message(masker.mask(text, MAX_MESSAGE_CHARS))
         grammar = Grammar(chance, ["x"], [text[-30:], *secrets.values()])
         for _ in range(3):
-            outcomes[compare_verdicts(grammar, {"x": text}, {"x": stored})] += 1
-    assert min(outcomes[Outcome.HELD], outcomes[Outcome.FALSIFIED]) > 30
+            verdicts[compare_verdicts(grammar, {"x": text}, {"x": stored})] += 1
+    assert min(verdicts[Verdict.HELD], verdicts[Verdict.FALSIFIED]) > 30
 
 
 def read_log(lines):
@@ -190,7 +190,7 @@ def read_log(lines):
 
 def test_a_verdict_on_a_masked_log_or_its_tail_is_unknown_or_that_on_the_whole_log():
     chance = random.Random(2)
-    outcomes = Counter()
+    verdicts = Counter()
     for _ in range(1000):
         lines = [chance.choice(["a=", "ab=", ""]) + generate_text(chance) for _ in range(3)]
         line = chance.choice(lines)
@@ -200,8 +200,8 @@ def test_a_verdict_on_a_masked_log_or_its_tail_is_unknown_or_that_on_the_whole_l
         whole = read_log(lines) | {"log_tail": "\n".join(lines)}
         stored = read_log([text.replace(secret, MASK) for text in lines])
         grammar = Grammar(chance, ["log_tail", "log.a", "log.ab"], [text.partition("=")[2] for text in lines[:3]])
-        outcomes[compare_verdicts(grammar, whole, stored)] += 1
-    assert min(outcomes[Outcome.HELD], outcomes[Outcome.FALSIFIED]) > 30
+        verdicts[compare_verdicts(grammar, whole, stored)] += 1
+    assert min(verdicts[Verdict.HELD], verdicts[Verdict.FALSIFIED]) > 30
 
 
 def test_a_full_tail_does_not_show_that_something_was_never_logged():

@@ -60,22 +60,22 @@ def claim(name: str = "is-three", **changed: str) -> Claim:
 
 
 @pytest.mark.parametrize(
-    ("text", "outcome"), [("3", "HELD"), ("4", "MISSED"), ("5", "MISSED"), ("6", "FALSIFIED"), ("x", "UNKNOWN")]
+    ("text", "verdict"), [("3", "HELD"), ("4", "MISSED"), ("5", "MISSED"), ("6", "FALSIFIED"), ("x", "UNKNOWN")]
 )
-def test_a_measured_number_gives_a_verdict(text, outcome):
+def test_a_measured_number_gives_a_verdict(text, verdict):
     result = judging.judge(stage(), CELL, {**COMPONENT_FILES, "number.txt": text}, [claim()])
 
     assert result.observation == (None if text == "x" else {"value": int(text)})
-    assert [(verdict.claim, verdict.outcome) for verdict in result.verdicts] == [("is-three", outcome)]
-    assert result.verdicts[0].claim_digest == claim().digest
+    assert [(judgement.claim, judgement.verdict) for judgement in result.judgements] == [("is-three", verdict)]
+    assert result.judgements[0].claim_digest == claim().digest
     assert result.view == result.observation
 
 
 def test_a_claim_written_after_the_measurement_is_unknown():
     raw = {**COMPONENT_FILES, "number.txt": "3"}
-    early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).verdicts
+    early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).judgements
 
-    assert (early.outcome, late.outcome, late.reason) == ("HELD", "UNKNOWN", judging.LATER)
+    assert (early.verdict, late.verdict, late.reason) == ("HELD", "UNKNOWN", judging.LATER)
 
 
 def test_only_claims_of_the_stage_and_for_the_cell_are_judged():
@@ -87,7 +87,7 @@ def test_only_claims_of_the_stage_and_for_the_cell_are_judged():
     ]
     result = judging.judge(stage(), CELL, {"number.txt": "3"}, candidates)
 
-    assert [verdict.claim for verdict in result.verdicts] == ["mine"]
+    assert [judgement.claim for judgement in result.judgements] == ["mine"]
 
 
 def test_a_collection_error_is_the_reason_if_nothing_was_parsed():
@@ -96,8 +96,8 @@ def test_a_collection_error_is_the_reason_if_nothing_was_parsed():
 
     assert result.observation is None
     assert result.problem == "the node was lost"
-    assert result.verdicts[0].outcome == "UNKNOWN"
-    assert result.verdicts[0].reason == result.problem
+    assert result.judgements[0].verdict == "UNKNOWN"
+    assert result.judgements[0].reason == result.problem
 
 
 def test_a_collection_error_does_not_discard_the_observation():
@@ -105,7 +105,7 @@ def test_a_collection_error_does_not_discard_the_observation():
     result = judging.judge(stage(), CELL, raw, [claim()])
 
     assert (result.observation, result.problem) == ({"value": 3}, "the node was lost")
-    assert result.verdicts[0].outcome == "HELD"
+    assert result.judgements[0].verdict == "HELD"
 
 
 @pytest.mark.parametrize(
@@ -125,10 +125,10 @@ def test_components_must_report_the_configured_gates(gates, component, line, rea
     new = "" if after is None else f'{name}",stage="BETA"}} {after}'
     changed = {**raw, f"gates-{component}.txt": raw[f"gates-{component}.txt"].replace(old, new)}
 
-    assert judging.judge(stage(), cell, raw, [claim()]).verdicts[0].outcome == "HELD"
-    verdict = judging.judge(stage(), cell, changed, [claim()]).verdicts[0]
-    assert verdict.outcome == "UNKNOWN"
-    assert reason in verdict.reason
+    assert judging.judge(stage(), cell, raw, [claim()]).judgements[0].verdict == "HELD"
+    judgement = judging.judge(stage(), cell, changed, [claim()]).judgements[0]
+    assert judgement.verdict == "UNKNOWN"
+    assert reason in judgement.reason
 
 
 @pytest.mark.parametrize(
@@ -151,10 +151,10 @@ def test_components_must_report_the_version_of_the_cell(version, api_server, kub
     raw = make_component_files(cell)
     edit_text(raw, "node-facts.txt", version, kubelet)
     edit_text(raw, "apiserver-version.json", version, api_server)
-    verdict = judging.judge(stage(), cell, {**raw, "number.txt": "3"}, [claim()]).verdicts[0]
+    judgement = judging.judge(stage(), cell, {**raw, "number.txt": "3"}, [claim()]).judgements[0]
 
-    assert verdict.outcome == ("UNKNOWN" if reason else "HELD")
-    assert reason in verdict.reason
+    assert judgement.verdict == ("UNKNOWN" if reason else "HELD")
+    assert reason in judgement.reason
 
 
 @pytest.mark.parametrize("name", COMPONENT_FILES)
@@ -209,7 +209,7 @@ def test_an_observation_that_the_view_cannot_read_is_kept_and_unknown():
     result = judging.judge(tested_stage, CELL, {**COMPONENT_FILES, "number.txt": "3"}, [claim()])
 
     assert result.observation == {"value": 3}
-    assert result.verdicts[0].outcome == "UNKNOWN"
+    assert result.judgements[0].verdict == "UNKNOWN"
     assert "number stage" in result.problem
     assert result.problem.endswith("it lacks 'other'")
 
@@ -220,8 +220,8 @@ def test_empty_output_makes_every_claim_unknown(tested_stage):
         result = judging.judge(tested_stage, cell_of(version), {}, claims())
 
         assert result.observation is None
-        assert result.verdicts, f"no claim of stage {tested_stage.name} applies to {version}"
-        assert {verdict.outcome for verdict in result.verdicts} == {"UNKNOWN"}
+        assert result.judgements, f"no claim of stage {tested_stage.name} applies to {version}"
+        assert {judgement.verdict for judgement in result.judgements} == {"UNKNOWN"}
 
 
 @pytest.mark.parametrize(
@@ -237,12 +237,12 @@ def test_a_removed_gate_counts_as_enabled(tested_stage):
         lines = later[f"gates-{component}.txt"].splitlines(True)
         later[f"gates-{component}.txt"] = "".join(line for line in lines if "PodLevelResources" not in line)
 
-    def judge_outcomes(version, texts):
+    def judge_verdicts(version, texts):
         judged = judging.judge(tested_stage, cell_of(version), texts, claims())
-        return {verdict.claim: verdict.outcome for verdict in judged.verdicts}
+        return {judgement.claim: judgement.verdict for judgement in judged.judgements}
 
-    now = judge_outcomes("v1.37.1", raw)
-    then = judge_outcomes("v1.39.0", later)
+    now = judge_verdicts("v1.37.1", raw)
+    then = judge_verdicts("v1.39.0", later)
 
     assert "HELD" in now.values()
     assert then == now

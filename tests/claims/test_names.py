@@ -7,7 +7,7 @@ import pytest
 from lab.claims import history
 from lab.claims.language import Effect, judge, parse_claims
 from lab.claims.shapes import describe_view
-from lab.core.model import Extended, Outcome
+from lab.core.model import Extended, Verdict
 from lab.experiment import Experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
@@ -77,4 +77,4 @@ def test_the_shapes_have_every_name_of_real_views(folder):
 @pytest.mark.parametrize("expression", ["a == b", "len(a) == 1", "'new' not in a", "a.new == 2"])
 def test_added_names_do_not_change_the_meaning_of_older_claims(expression):
     view = {"a": Extended({"old": 1}, {"new": 2, "missing": None}), "b": {"old": 1}}
-    assert judge(claim(expression), cell_of("v1.37.1"), view).outcome is Outcome.HELD
+    assert judge(claim(expression), cell_of("v1.37.1"), view).verdict is Verdict.HELD

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from lab.claims import language
 from lab.claims.operands import contains, equal
-from lab.core.model import Cell, Outcome
+from lab.core.model import Cell, Verdict
 
 CELL = Cell(distro="upstream", version="v1.37.1")
 VIEW = {
@@ -47,8 +47,8 @@ def evaluate(expression, view=VIEW):
     claim = language.Claim(
         id="c", stage="s", title="t", when="True", predict=expression, falsify=f"not ({expression})", line=1
     )
-    verdict = language.judge(claim, CELL, view)
-    return {Outcome.HELD: True, Outcome.FALSIFIED: False}.get(verdict.outcome, verdict.reason)
+    judgement = language.judge(claim, CELL, view)
+    return {Verdict.HELD: True, Verdict.FALSIFIED: False}.get(judgement.verdict, judgement.reason)
 
 
 @pytest.mark.parametrize(

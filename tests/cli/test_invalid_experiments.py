@@ -65,7 +65,7 @@ def read_verdicts(capfd) -> list[dict[str, str]]:
     ],
 )
 def test_invalid_manifests_give_one_warning_and_the_same_verdicts(folder, capfd, files, cause):
-    verdicts = read_verdicts(capfd)
+    judgements = read_verdicts(capfd)
     write(files)
     for argv in (["summary"], ["judge"], ["diff", "1.36", "1.37"], ["export", "values.csv"]):
         assert main(argv) == EXIT_OK
@@ -73,7 +73,7 @@ def test_invalid_manifests_give_one_warning_and_the_same_verdicts(folder, capfd,
         assert errors.count(cause) == 1
         assert errors.count(CANNOT_TELL) == 1
         assert "changed since" not in errors
-    assert read_verdicts(capfd) == verdicts
+    assert read_verdicts(capfd) == judgements
     assert main(PLAN) == EXIT_USAGE
 
 

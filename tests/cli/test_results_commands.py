@@ -42,7 +42,7 @@ def test_a_claim_edited_after_the_measurement_has_no_verdict(experiment, node, c
     experiment.write(DISPROVED, after_s=60)
     capfd.readouterr()
     assert main(["summary", "--json"]) == EXIT_OK
-    assert [verdict["outcome"] for verdict in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
+    assert [judgement["outcome"] for judgement in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
 
 
 def test_judge_reads_all_attempts_and_verify_writes_nothing(experiment, node, capfd):
@@ -85,7 +85,7 @@ def test_outside_git_verdicts_stay_and_an_edited_claim_is_unknown(experiment, no
     experiment.write(CLAIM.replace("== 'Burstable'", "!= 'BestEffort'"), commit=False)
     capfd.readouterr()
     assert main(["summary", "--json"]) == EXIT_OK
-    assert [verdict["outcome"] for verdict in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
+    assert [judgement["outcome"] for judgement in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
 
 
 def test_a_stray_file_is_named_once(experiment, node, capfd):

@@ -157,8 +157,8 @@ def test_reused_results_decide_the_exit_code(experiment, node, capfd):
     assert node.count_nodes() == 1
     capfd.readouterr()
     assert main([*RUN, "--versions", "v1.37.2", "--missing", "--json"]) == EXIT_FALSIFIED
-    outcomes = {row["cell"]: row["outcome"] for row in json.loads(capfd.readouterr().out)}
-    assert outcomes == {"v1.37.1": "FALSIFIED", "v1.37.2": "HELD"}
+    verdicts = {row["cell"]: row["outcome"] for row in json.loads(capfd.readouterr().out)}
+    assert verdicts == {"v1.37.1": "FALSIFIED", "v1.37.2": "HELD"}
     node.price = Decimal(6)
     assert main(["run", "--versions", "v1.37.2", "--stages", "class", "--missing", "--max-cost", "0"]) == EXIT_OK
 

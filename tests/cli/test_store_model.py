@@ -245,9 +245,9 @@ class Team(RuleBasedStateMachine):
         junit = self.root / "junit.xml"
         code, out = self.lab("summary", folder, "--json", "--html", page, "--junit", junit)
         assert code == EXIT_OK
-        verdicts = [(*find_serials(verdict["reason"]), verdict["reference"]) for verdict in json.loads(out)]
-        assert sorted(verdicts) == sorted(marks.items())
-        assert verdicts[0][1] == first.is_reference
+        judgements = [(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)]
+        assert sorted(judgements) == sorted(marks.items())
+        assert judgements[0][1] == first.is_reference
         texts = [element.text for element in ElementTree.parse(junit).iter("system-out")]
         assert {(*find_serials(text), REFERENCE_NOTE in text) for text in texts} == marks.items()
         for report in (page, folder / "results/summary.md"):
@@ -281,8 +281,8 @@ class Team(RuleBasedStateMachine):
         assert set(json.loads(out)["cells"]) == set(VERSIONS) - {attempt.version for attempt in reusable}
         if reusable:
             _, out = self.lab("run", *flags, "--versions", ",".join(attempt.version for attempt in reusable))
-            verdicts = {(*find_serials(verdict["reason"]), verdict["reference"]) for verdict in json.loads(out)}
-            assert verdicts == {(attempt.serial, attempt.is_reference) for attempt in reusable}
+            judgements = {(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)}
+            assert judgements == {(attempt.serial, attempt.is_reference) for attempt in reusable}
 
 
 @pytest.fixture

@@ -101,7 +101,7 @@ def test_an_environment_round_trips_through_json():
 def test_exit_codes_match_the_documentation():
     errors = ("UsageError", "ResultsError", "NodeError", "CleanupError", "Interrupted")
     assert [getattr(model, name).exit_code for name in errors] == [2, 4, 5, 6, 130]
-    assert [model.get_exit_code(outcome) for outcome in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
+    assert [model.get_exit_code(verdict) for verdict in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
     assert combine_exit_codes([]) == 0
     assert combine_exit_codes([0, 3]) == 3
     assert combine_exit_codes([0, 3, 1]) == 1

@@ -56,12 +56,12 @@ def run(cache, k3s_artifacts, tmp_path, monkeypatch):
     return run_and_read
 
 
-def collect_outcomes(readings, version):
+def collect_verdicts(readings, version):
     return {
-        verdict.claim: verdict.outcome
+        judgement.claim: judgement.verdict
         for reading in readings
         if reading.cell.version.startswith(version)
-        for verdict in reading.verdicts
+        for judgement in reading.judgements
     }
 
 
@@ -78,9 +78,9 @@ def test_an_ssh_host_is_clean_afterwards(run, cache, artifacts, k3s_artifacts, r
         host = ("--host", f"root@{address.host}:{address.port}", "--identity", str(address.identity))
         gate = ("--gate", "PodLevelResourcesFixKubeletQOSClass=false")
 
-        outcomes = collect_outcomes(run("--versions", FIXED, "--quick", "--stages", "class,quota", *host, *gate), FIXED)
+        verdicts = collect_verdicts(run("--versions", FIXED, "--quick", "--stages", "class,quota", *host, *gate), FIXED)
 
-        assert outcomes["class-empty-block"] == outcomes["quota-empty-block"] == "HELD"
+        assert verdicts["class-empty-block"] == verdicts["quota-empty-block"] == "HELD"
 
         config = f"Host vm\n HostName {address.host}\n Port {address.port}\n IdentityFile {address.identity}\n"
         (tmp_path / ".ssh" / "config").write_text(config)
@@ -116,10 +116,10 @@ def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps
     readings = run("--versions", FIXED, *flags, code=(0, 3))
 
     assert {reading.stage for reading in readings} == FIVE_STAGES
-    outcomes = collect_outcomes(readings, FIXED)
+    verdicts = collect_verdicts(readings, FIXED)
     # Other work on this machine can invalidate the short CPU windows.
-    assert outcomes.pop("cpu-equal") in ("HELD", "MISSED", "UNKNOWN")
-    assert set(outcomes.values()) == {"HELD"}
+    assert verdicts.pop("cpu-equal") in ("HELD", "MISSED", "UNKNOWN")
+    assert set(verdicts.values()) == {"HELD"}
     assert [reading.problem for reading in readings] == [""] * 5
 
 
@@ -128,8 +128,8 @@ def test_the_full_droplet_run_gives_the_findings_of_the_article(account, run):
     # The two droplets share this machine's cores.
     readings = run("--versions", f"{AFFECTED},{FIXED}", "--allow-from", "127.0.0.1", "--parallel", "1")
 
-    affected = collect_outcomes(readings, AFFECTED)
-    fixed = collect_outcomes(readings, FIXED)
+    affected = collect_verdicts(readings, AFFECTED)
+    fixed = collect_verdicts(readings, FIXED)
     assert affected.pop("cpu-starved") in ("HELD", "MISSED"), "the article missed its prediction too"
     assert {*affected.values(), *fixed.values()} == {"HELD"}
     assert affected.keys() >= {"class-empty-block", "kernel-empty-block", "quota-empty-block", "eviction-order"}

@@ -34,7 +34,7 @@ def test_the_class_claims_hold_under_qemu(cache, artifacts, tmp_path, monkeypatc
 
     out, err = capfd.readouterr()
     assert code == 0, out + err
-    assert {verdict["outcome"] for verdict in json.loads(out)} == {"HELD"}
+    assert {judgement["outcome"] for judgement in json.loads(out)} == {"HELD"}
     (facts,) = tmp_path.rglob("node-facts.txt")
     assert "root=/dev/vda" in facts.read_text()
     assert set(cache.glob("nodes/*")) == others

@@ -47,8 +47,8 @@ def attempts(run_lab, tmp_path_factory):
 
 @pytest.mark.parametrize("stage", STAGES)
 def test_the_claims_of_a_stage_hold(attempts, stage):
-    verdicts = read(attempts[stage], history.read(ROOT / "CLAIM.md")).verdicts
-    assert {verdict.outcome for verdict in verdicts} == {"HELD"}, verdicts
+    judgements = read(attempts[stage], history.read(ROOT / "CLAIM.md")).judgements
+    assert {judgement.verdict for judgement in judgements} == {"HELD"}, judgements
 
 
 def test_a_search_finds_the_limits_of_a_killed_and_of_a_thrashing_container(run_lab, tmp_path):

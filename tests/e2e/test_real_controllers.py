@@ -17,7 +17,7 @@ from lab.manifest.pods import make_pod_name
 from lab.results.store import Store
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Verdict, decide
+from lab.workloads.watch.outcome import Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.conftest import NEWEST
 from tests.e2e.generated_workloads import generate, list_context
@@ -42,12 +42,12 @@ def list_batches(names=WORKLOADS, size=BATCH):
         yield batch
 
 
-def is_undecided_by_starvation(outcome):
-    return outcome.verdict is Verdict.UNKNOWN and any(finding.starvation for finding in outcome.findings)
+def is_undecided_by_starvation(assessment):
+    return assessment.outcome is Outcome.UNKNOWN and any(indication.starvation for indication in assessment.indications)
 
 
 def ask_the_lab(names, folder, cache, artifacts):
-    """Return the verdict and the sentence for each workload."""
+    """Return the outcome and the sentence for each workload."""
     folder.mkdir()
     manifest = folder / "workloads.json"
     items = []
@@ -67,9 +67,9 @@ def ask_the_lab(names, folder, cache, artifacts):
     codes = []
     for workload in load_workloads(str(manifest)):
         pod = pods[make_pod_name(workload)]
-        outcome = decide(pod, read_expectations(workload))
-        answers[workload.name] = (outcome, describe_outcome(pod, outcome))
-        codes.append(outcome.exit_code)
+        assessment = decide(pod, read_expectations(workload))
+        answers[workload.name] = (assessment, describe_outcome(pod, assessment))
+        codes.append(assessment.exit_code)
     assert result.returncode == combine_exit_codes(codes), result.stderr
     return answers
 
@@ -122,7 +122,7 @@ def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
     answers = {}
     for batch in list_batches():
         answers |= ask_the_lab(batch, tmp_path / batch[0], cache, artifacts)
-    starved = [name for name, (outcome, _) in answers.items() if is_undecided_by_starvation(outcome)]
+    starved = [name for name, (assessment, _) in answers.items() if is_undecided_by_starvation(assessment)]
     for batch in list_batches(starved, SMALL_BATCH):
         answers |= ask_the_lab(batch, tmp_path / f"{batch[0]}-again", cache, artifacts)
     (tmp_path / "idle.json").write_text(json.dumps(build_pod("idle")))
@@ -131,9 +131,11 @@ def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
         for batch in list_batches():
             news |= ask_the_cluster(batch, cluster)
 
-    for name, (outcome, sentence) in answers.items():
-        print(name, WORKLOADS[name]["kind"], "good" if news[name] else "bad", outcome.verdict.name, sentence)
-    decided = {name: outcome for name, (outcome, _) in answers.items() if outcome.verdict is not Verdict.UNKNOWN}
-    assert [name for name, outcome in decided.items() if outcome.is_good != news[name]] == []
+    for name, (assessment, sentence) in answers.items():
+        print(name, WORKLOADS[name]["kind"], "good" if news[name] else "bad", assessment.outcome.name, sentence)
+    decided = {
+        name: assessment for name, (assessment, _) in answers.items() if assessment.outcome is not Outcome.UNKNOWN
+    }
+    assert [name for name, assessment in decided.items() if assessment.is_good != news[name]] == []
     assert len(decided) >= 0.7 * len(WORKLOADS)
     assert 0.2 <= sum(news.values()) / len(WORKLOADS) <= 0.8

@@ -44,11 +44,11 @@ def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
     claims = history.read(ROOT / "CLAIM.md")
     for attempt in attempts:
         assert not any(str(cache) in text for text in attempt.raw().values()), "results are published"
-        for verdict in read(attempt, claims).verdicts:
+        for judgement in read(attempt, claims).judgements:
             # On a busy machine, CPU windows are invalid and a pod may start too late.
             is_timed = attempt.stage not in ("class", "kernel", "quota")
             acceptable = ("HELD", "MISSED", *(["UNKNOWN"] if is_timed else []))
-            assert verdict.outcome in acceptable, verdict
+            assert judgement.verdict in acceptable, judgement
     assert start("gc", "--dry-run").communicate()[0] == "Nothing was left behind.\n"
 
 

@@ -22,25 +22,27 @@ def copy(name, tmp_path):
 
 def read_verdicts(folder):
     [reading] = readings(folder).values()
-    return {verdict.claim: verdict for verdict in reading.verdicts}
+    return {judgement.claim: judgement for judgement in reading.judgements}
 
 
 def test_only_the_claim_about_a_full_tail_has_a_warning(tmp_path):
-    verdicts = read_verdicts(copy("02cd1733-logs", tmp_path))
+    judgements = read_verdicts(copy("02cd1733-logs", tmp_path))
 
-    assert [claim for claim, verdict in verdicts.items() if "log_tail is full" in verdict.warning] == ["no-error-in-50"]
+    assert [claim for claim, judgement in judgements.items() if "log_tail is full" in judgement.warning] == [
+        "no-error-in-50"
+    ]
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "outcome"),
+    ("old", "new", "verdict"),
     [("seq 49", "seq 48", "HELD"), ("MODE: fast", "MODE: slow", "UNKNOWN"), ("name: settings}\ndata", "[", "UNKNOWN")],
 )
-def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_path, old, new, outcome):
+def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_path, old, new, verdict):
     folder = copy("02cd1733-logs", tmp_path)
     [file] = [path for path in folder.glob("manifests/*.yaml") if old in path.read_text()]
     file.write_text(file.read_text().replace(old, new))
 
-    assert read_verdicts(folder)["four-workers"].outcome.value == outcome
+    assert read_verdicts(folder)["four-workers"].verdict.value == verdict
 
 
 def test_an_imported_attempt_keeps_the_rules_of_its_release(tmp_path):
@@ -75,9 +77,9 @@ def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
     claims = history.read(folder / "CLAIM.md")
     old = replace(attempt, claim_digests=frozenset(claim.digest for claim in claims.claims))
 
-    [verdict] = read(old, claims).verdicts
-    [current] = read(replace(old, extra={"revision": 6}), claims).verdicts
+    [judgement] = read(old, claims).judgements
+    [current] = read(replace(old, extra={"revision": 6}), claims).judgements
 
-    assert (verdict.outcome.value, current.outcome.value) == ("HELD", "FALSIFIED")
-    assert "counted an eviction as a restart" in verdict.warning
+    assert (judgement.verdict.value, current.verdict.value) == ("HELD", "FALSIFIED")
+    assert "counted an eviction as a restart" in judgement.warning
     assert "counted an eviction" not in current.warning

@@ -63,7 +63,9 @@ def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
 
     assert by_attempt.keys() == views.keys()
     for place, reading in by_attempt.items():
-        assert {verdict.claim: verdict.outcome.value for verdict in reading.verdicts} == load_verdicts(folder, place)
+        assert {judgement.claim: judgement.verdict.value for judgement in reading.judgements} == load_verdicts(
+            folder, place
+        )
         assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 
 

@@ -81,9 +81,9 @@ def read_with_its_own_release(clone):
     return json.loads(result.stdout)
 
 
-def select_own(verdicts):
-    own = [verdict for verdict in verdicts if verdict["run"] == RUN and not verdict.get("reference")]
-    return sorted((verdict["cell"], verdict["claim"], verdict["outcome"]) for verdict in own)
+def select_own(judgements):
+    own = [judgement for judgement in judgements if judgement["run"] == RUN and not judgement.get("reference")]
+    return sorted((judgement["cell"], judgement["claim"], judgement["outcome"]) for judgement in own)
 
 
 def upgrade(clone):
@@ -116,6 +116,6 @@ def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp
     run_shell("git clean -qfd && git restore .", clone)
     upgrade(clone)
 
-    verdicts = read_verdicts(clone, capfd, "--add", str(tmp_path / "backup"))
+    judgements = read_verdicts(clone, capfd, "--add", str(tmp_path / "backup"))
 
-    assert {verdict["run"] for verdict in verdicts} == {RUN, bundled_results.LAST_RUN}
+    assert {judgement["run"] for judgement in judgements} == {RUN, bundled_results.LAST_RUN}

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import summary, terminal
 from lab.report.finding import build_findings, format_answer
@@ -35,14 +35,14 @@ def find(readings, *labels, claims=CLAIMS.claims):
     return build_findings(group_attempts(chosen, EXPERIMENT), claims, EXPERIMENT)[0]
 
 
-def change(readings, label, claim, outcome, **values):
-    """Give a claim another outcome in one cell, and its stage other values."""
+def change(readings, label, claim, verdict, **values):
+    """Give a claim another verdict in one cell, and its stage other values."""
     changed = []
     for reading in readings:
-        verdicts = {verdict.claim: verdict for verdict in reading.verdicts}
-        if reading.cell.label == label and claim in verdicts:
-            verdicts[claim] = replace(verdicts[claim], outcome=outcome)
-            changed.append(replace(reading, verdicts=tuple(verdicts.values()), view={**reading.view, **values}))
+        judgements = {judgement.claim: judgement for judgement in reading.judgements}
+        if reading.cell.label == label and claim in judgements:
+            judgements[claim] = replace(judgements[claim], verdict=verdict)
+            changed.append(replace(reading, judgements=tuple(judgements.values()), view={**reading.view, **values}))
         else:
             changed.append(reading)
     return changed
@@ -58,9 +58,9 @@ def test_it_otherwise_opens_like_the_summary(readings, labels):
     assert format_opening(finding) == format_answer(finding)
 
 
-@pytest.mark.parametrize(("outcome", "ratio"), [(Outcome.MISSED, 0.74), (Outcome.FALSIFIED, 0.12)])
-def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, outcome, ratio):
-    changed = change(readings, FIXED, "cpu-equal", outcome, ratio=ratio)
+@pytest.mark.parametrize(("verdict", "ratio"), [(Verdict.MISSED, 0.74), (Verdict.FALSIFIED, 0.12)])
+def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, verdict, ratio):
+    changed = change(readings, FIXED, "cpu-equal", verdict, ratio=ratio)
 
     assert format_opening(find(changed, FIXED, FIX_OFF)) == FIX_OFF_OPENING
     assert format_opening(find(changed, FIXED)) == ""
@@ -68,7 +68,7 @@ def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, out
 
 
 def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
-    changed = change(readings, AFFECTED, "class-empty-block", Outcome.FALSIFIED)
+    changed = change(readings, AFFECTED, "class-empty-block", Verdict.FALSIFIED)
     finding = find(changed, AFFECTED, FIXED)
     assert finding.collect_headlines()["kernel"][0].startswith("On 1.34")
     assert "1.34" in format_opening(finding)

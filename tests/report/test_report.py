@@ -21,7 +21,7 @@ from markdown_it import MarkdownIt
 from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
-from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
+from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import ci, diff, export, page, pictures, summary, terminal
 from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
 from lab.report.selection import Comparison
@@ -84,13 +84,13 @@ def build_finding(*attempts: Reading, text: str | None = None) -> Finding:
     return Finding(group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS)
 
 
-def with_outcome(reading: Reading, claim: str, outcome: Outcome, reason: str = "changed") -> Reading:
+def with_verdict(reading: Reading, claim: str, verdict: Verdict, reason: str = "changed") -> Reading:
     """The attempt with another verdict on one claim."""
-    verdicts = tuple(
-        dataclasses.replace(verdict, outcome=outcome, reason=reason) if verdict.claim == claim else verdict
-        for verdict in reading.verdicts
+    judgements = tuple(
+        dataclasses.replace(judgement, verdict=verdict, reason=reason) if judgement.claim == claim else judgement
+        for judgement in reading.judgements
     )
-    return dataclasses.replace(reading, verdicts=verdicts)
+    return dataclasses.replace(reading, judgements=judgements)
 
 
 def export_rows(reading: Reading) -> list[dict[str, str]]:
@@ -144,7 +144,7 @@ def test_environments_are_ordered_by_age_and_the_reference_comes_last():
 def test_excluded_attempts_are_listed_but_in_no_table():
     quick = attempt(BEFORE, "class", quick=True, number=3)
     early = attempt(BEFORE, "class", countable=False, uncountable_reasons=("no claim yet",), number=4)
-    old = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.FALSIFIED)
+    old = with_verdict(attempt(BEFORE, "class"), "class-empty-block", Verdict.FALSIFIED)
     selection = select([quick, early, old, attempt(BEFORE, "class", number=2)])
     assert [reading.number for reading in selection.attempts] == [2]
     lines = summary.list_excluded(selection)
@@ -230,14 +230,14 @@ def test_the_title_names_the_versions_with_evidence():
     assert "On Kubernetes" not in build_finding(attempt(AFTER, "class")).title()
 
 
-@pytest.mark.parametrize("outcome", [Outcome.FALSIFIED, Outcome.UNKNOWN])
-def test_no_headline_without_its_evidence(outcome):
-    broken = with_outcome(attempt(BEFORE, "class"), "class-empty-block", outcome)
+@pytest.mark.parametrize("verdict", [Verdict.FALSIFIED, Verdict.UNKNOWN])
+def test_no_headline_without_its_evidence(verdict):
+    broken = with_verdict(attempt(BEFORE, "class"), "class-empty-block", verdict)
     finding = build_finding(broken, attempt(AFTER, "class"))
     assert "BestEffort" not in finding.title()
     assert "class-empty-block" in finding.list_remarks()[0][1]
-    assert f"1 {outcome.value.lower()}" in finding.count()
-    assert f"1 {outcome.value.lower()}" in format_conclusion(finding)
+    assert f"1 {verdict.value.lower()}" in finding.count()
+    assert f"1 {verdict.value.lower()}" in format_conclusion(finding)
 
 
 @pytest.mark.parametrize(
@@ -327,7 +327,7 @@ def test_every_number_on_the_page_links_to_its_raw_line(version, stage):
 
 
 def test_node_output_is_escaped_in_html():
-    reading = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.UNKNOWN, "<script>alert(1)</script>")
+    reading = with_verdict(attempt(BEFORE, "class"), "class-empty-block", Verdict.UNKNOWN, "<script>alert(1)</script>")
     assert "<script" not in page.render([build_finding(reading)], select([reading]), notes="<script>alert(2)</script>")
 
 
@@ -415,12 +415,12 @@ def test_unmeasured_values_are_empty_in_the_table_of_values():
 
 def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
     reading = attempt(BEFORE, "class")
-    for claim, outcome in (
+    for claim, verdict in (
         ("class-empty-block", "FALSIFIED"),
         ("class-controls", "UNKNOWN"),
         ("class-views-agree", "MISSED"),
     ):
-        reading = with_outcome(reading, claim, Outcome(outcome), "a node said \x1b[31m")
+        reading = with_verdict(reading, claim, Verdict(verdict), "a node said \x1b[31m")
     root = ElementTree.fromstring(ci.render_junit([build_finding(reading)]))
     kinds = {case.get("name"): case[0].tag for case in root.iter("testcase")}
     assert kinds["class-empty-block"] == "failure"
@@ -463,18 +463,18 @@ headline: A pod that asks for nothing is BestEffort
 """
 
 
-@pytest.mark.parametrize("outcome", [Outcome.UNKNOWN, Outcome.FALSIFIED, Outcome.MISSED])
-def test_a_failure_on_one_version_is_not_hidden_by_another(outcome):
+@pytest.mark.parametrize("verdict", [Verdict.UNKNOWN, Verdict.FALSIFIED, Verdict.MISSED])
+def test_a_failure_on_one_version_is_not_hidden_by_another(verdict):
     both = [attempt(version, "class", claims_text=ONE_CLAIM) for version in (BEFORE, AFTER)]
     assert build_finding(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
 
-    finding = build_finding(both[0], with_outcome(both[1], "be-is-best-effort", outcome), text=ONE_CLAIM)
+    finding = build_finding(both[0], with_verdict(both[1], "be-is-best-effort", verdict), text=ONE_CLAIM)
     assert finding.count() == finding.title()
-    assert f"1 {outcome.value.lower()}" in finding.count()
+    assert f"1 {verdict.value.lower()}" in finding.count()
 
 
 def test_the_overview_shows_failed_claims_and_advice():
-    failed = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.FALSIFIED)
+    failed = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.FALSIFIED)
     text = summary.render(
         [build_finding(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n"
     )
@@ -524,7 +524,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
 def test_names_are_escaped_in_markdown_and_html(name):
-    reading = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.UNKNOWN, name)
+    reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.UNKNOWN, name)
     text = summary.render([dataclasses.replace(build_finding(reading), labels={"be": name})], select([reading]))
     assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
     html = page.render([build_finding(reading)], select([reading]))
@@ -600,7 +600,7 @@ def render_text(markdown: str) -> str:
 
 
 def test_a_reason_is_literal_in_markdown_and_html():
-    reading = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.FALSIFIED, OUTPUT)
+    reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.FALSIFIED, OUTPUT)
     assert OUTPUT in render_text(summary.render([build_finding(reading)], select([reading])))
     assert OUTPUT in unescape(page.render([build_finding(reading)], select([reading])))
 

@@ -25,10 +25,10 @@ GOOD = replace(HELD, effect=Effect(label="Survives", show="'yes'", good="True"))
 def describe(version, stage, given, *, problem="", warning=""):
     raw = {**load(version, stage), "problem.txt": problem}
     judged = judge(by_name[stage], cell_of(version), raw, given)
-    verdicts = tuple(replace(verdict, warning=warning) for verdict in judged.verdicts)
+    judgements = tuple(replace(judgement, warning=warning) for judgement in judged.judgements)
     reading = Mock(
         cell=cell_of(version), stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
-        verdicts=verdicts,
+        judgements=judgements,
     )  # fmt: skip
     reading.is_complete = Reading.is_complete.fget(reading)
     return describe_result(reading, given, {})
@@ -70,10 +70,11 @@ def test_an_unknown_claim_gives_its_reason_and_no_effect():
 
 
 @pytest.mark.parametrize(
-    ("given", "verdicts"), [([], "no result"), ([GOOD], "no result"), ([GOOD, UNKNOWN], "1 of 2 claims UNKNOWN (open)")]
+    ("given", "judgements"),
+    [([], "no result"), ([GOOD], "no result"), ([GOOD, UNKNOWN], "1 of 2 claims UNKNOWN (open)")],
 )
-def test_a_failed_stage_gives_neither_values_nor_held_claims(given, verdicts):
-    assert describe(OLD, "class", given, problem="timed out") == f"class: {verdicts}; the stage failed"
+def test_a_failed_stage_gives_neither_values_nor_held_claims(given, judgements):
+    assert describe(OLD, "class", given, problem="timed out") == f"class: {judgements}; the stage failed"
 
 
 def test_a_warning_is_mentioned_next_to_the_verdict():

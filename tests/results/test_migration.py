@@ -36,7 +36,7 @@ def summarize(capfd):
         capfd.readouterr()
         assert main(["summary", "--json", *map(str, argv)]) == 0
         out, err = capfd.readouterr()
-        (state,) = {"unknown" if verdict["outcome"] == "UNKNOWN" else "judged" for verdict in json.loads(out)}
+        (state,) = {"unknown" if judgement["outcome"] == "UNKNOWN" else "judged" for judgement in json.loads(out)}
         return f"{state}, warning" if "cannot verify" in err else state
 
     return run
@@ -157,6 +157,8 @@ def test_a_damaged_sidecar_is_reported(legacy, summarize, capfd, text):
 def test_stored_verdicts_are_evidence_unless_their_claims_were_late(tmp_path, summarize, reason, expected):
     folder = shutil.copytree(RELEASED / "f2e5ea6", tmp_path / "copy")
     for attempt in Store(folder / "results").attempts():
-        verdicts = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
-        rewrite(attempt, "verdict.json", json.dumps({"verdicts": [{**entry, "reason": reason} for entry in verdicts]}))
+        judgements = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
+        rewrite(
+            attempt, "verdict.json", json.dumps({"verdicts": [{**entry, "reason": reason} for entry in judgements]})
+        )
     assert summarize(folder) == expected

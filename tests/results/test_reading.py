@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims.history import ClaimFile
-from lab.core.model import Environment, Outcome, Stamp, Verdict
+from lab.core.model import Environment, Judgement, Stamp, Verdict
 from lab.results.reading import read
 from lab.results.store import Store
 from tests.captures_helper import ROOT, cell_of, claims, load
@@ -40,11 +40,11 @@ def test_only_an_edited_claim_is_unknown_in_every_git_state(attempt, state):
             edited.append(replace(claim, title="New title"))
     file = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=tuple(edited), state=state)
 
-    outcomes = {verdict.claim: verdict.outcome for verdict in read(attempt, file).verdicts}
+    verdicts = {judgement.claim: judgement.verdict for judgement in read(attempt, file).judgements}
 
-    assert outcomes.pop("class-empty-block") == "UNKNOWN"
-    assert set(outcomes.values()) == {"HELD"}
-    assert {verdict.outcome for verdict in read(replace(attempt, quick=True), file).verdicts} == {"HELD"}
+    assert verdicts.pop("class-empty-block") == "UNKNOWN"
+    assert set(verdicts.values()) == {"HELD"}
+    assert {judgement.verdict for judgement in read(replace(attempt, quick=True), file).judgements} == {"HELD"}
 
 
 @pytest.mark.parametrize(("is_legacy", "has_claims"), [(False, True), (True, True), (True, False)])
@@ -57,7 +57,7 @@ def test_claims_are_assumed_only_for_a_legacy_attempt_without_history(attempt, t
 
 
 @pytest.mark.parametrize(
-    ("outcomes", "problem", "is_complete", "exit_code"),
+    ("verdicts", "problem", "is_complete", "exit_code"),
     [
         (["HELD", "MISSED"], "", True, 0),
         (["HELD", "FALSIFIED"], "", True, 1),
@@ -67,9 +67,9 @@ def test_claims_are_assumed_only_for_a_legacy_attempt_without_history(attempt, t
         ([], "the node was lost", False, 3),
     ],
 )
-def test_an_incomplete_attempt_never_exits_with_0(attempt, outcomes, problem, is_complete, exit_code):
+def test_an_incomplete_attempt_never_exits_with_0(attempt, verdicts, problem, is_complete, exit_code):
     reading = read(attempt, ClaimFile(path=ROOT / "CLAIM.md", text="", claims=(), state="clean"))
-    verdicts = tuple(Verdict(claim="c", outcome=Outcome(name), reason="", claim_digest="") for name in outcomes)
-    reading = replace(reading, verdicts=verdicts, problem=problem)
+    judgements = tuple(Judgement(claim="c", verdict=Verdict(name), reason="", claim_digest="") for name in verdicts)
+    reading = replace(reading, judgements=judgements, problem=problem)
 
     assert (reading.is_complete, reading.exit_code) == (is_complete, exit_code)

@@ -46,10 +46,10 @@ def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, att
         if not (attempt.path / "verdict.json").exists():
             continue  # Since format 2 nothing that was computed is stored.
         stored = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
-        outcomes = {verdict.claim: verdict.outcome.value for verdict in read(attempt, claims).verdicts}
+        verdicts = {judgement.claim: judgement.verdict.value for judgement in read(attempt, claims).judgements}
         # A claim that was written after the attempt is UNKNOWN for it.
-        if outcomes != dict.fromkeys(outcomes, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
-            problems.append((attempt.place, outcomes))
+        if verdicts != dict.fromkeys(verdicts, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
+            problems.append((attempt.place, verdicts))
     assert problems == []
 
 
@@ -121,10 +121,10 @@ def test_claims_about_steps_that_did_not_run_are_unknown(folder):
             cut = {
                 file: text for file, text in raw.items() if not file[0].isdigit() or int(file.split("-")[0]) < number
             }
-            verdicts = judge(by_name["steps"], attempt.cell, cut, claims).verdicts
+            judgements = judge(by_name["steps"], attempt.cell, cut, claims).judgements
             late = {claim.id for claim in claims if list_read_steps(claim) & set(names[number - 1 :])}
-            outcomes = {verdict.claim: verdict.outcome for verdict in verdicts if verdict.claim in late}
-            assert set(outcomes.values()) <= {"UNKNOWN"}, (attempt.place, number, outcomes)
+            verdicts = {judgement.claim: judgement.verdict for judgement in judgements if judgement.claim in late}
+            assert set(verdicts.values()) <= {"UNKNOWN"}, (attempt.place, number, verdicts)
 
 
 def list_read_steps(claim):

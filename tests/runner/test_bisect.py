@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from lab.core.model import Outcome, UsageError
+from lab.core.model import UsageError, Verdict
 from lab.runner.bisect import count_steps, list_releases, search
 
 RELEASES = [f"v1.35.{patch}" for patch in range(16)]
-OLD = Outcome.FALSIFIED
-NEW = Outcome.HELD
-UNKNOWN = Outcome.UNKNOWN
+OLD = Verdict.FALSIFIED
+NEW = Verdict.HELD
+UNKNOWN = Verdict.UNKNOWN
 
 
 @pytest.mark.parametrize("changed", range(1, 16))
@@ -28,11 +28,11 @@ def test_the_change_is_found_in_few_steps(changed):
 
 
 def test_releases_without_a_verdict_are_skipped_and_reported():
-    outcomes = (
+    verdicts = (
         dict.fromkeys(RELEASES[:5], OLD) | dict.fromkeys(RELEASES[5:9], UNKNOWN) | dict.fromkeys(RELEASES[9:], NEW)
     )
 
-    change = search(RELEASES, outcomes.__getitem__)
+    change = search(RELEASES, verdicts.__getitem__)
 
     assert (change.before, change.after, change.between) == (RELEASES[4], RELEASES[9], tuple(RELEASES[5:9]))
 

@@ -202,10 +202,10 @@ def run(plan, lab, on_kept=print):
     return run_batches(plan, lab, on_kept)
 
 
-def outcomes(lab):
+def verdicts(lab):
     """Outcomes by cell and stage, of the newest attempts."""
     return {
-        (attempt.cell, attempt.stage): {verdict.outcome for verdict in read(attempt, lab.claims).verdicts}
+        (attempt.cell, attempt.stage): {judgement.verdict for judgement in read(attempt, lab.claims).judgements}
         for attempt in lab.store.attempts()
     }
 
@@ -214,7 +214,7 @@ def test_a_failed_stage_is_unknown_and_the_next_stage_runs(lab, notes):
     stages = replaying("class", raising(NodeError("no pod came up"))), replaying("kernel")
 
     assert run(plan(*stages, keep="failed"), lab) == EXIT_OK
-    assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
+    assert verdicts(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
     assert lab.store.attempts(stage="class")[0].raw()["problem.txt"].startswith("no pod came up")
     assert notes.read() == ["made", "kept"]
 
@@ -250,7 +250,7 @@ def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab,
 
     assert run(plan(replaying("class", symptom), replaying("kernel")), lab) == EXIT_NODE
     assert len(lab.store.attempts()) == 1
-    assert outcomes(lab) == {(OLD, "class"): {"HELD"}}
+    assert verdicts(lab) == {(OLD, "class"): {"HELD"}}
     assert "scheduler exited" in capfd.readouterr().err
 
 
@@ -358,7 +358,7 @@ def test_cells_run_in_parallel_except_in_quiet_stages(lab, notes):
     assert run(plan(*stages, cells=(OLD, NEW), parallel=2), lab) == EXIT_OK
     assert notes.read()[-6:] == ["made", "quiet", "gone"] * 2
     assert Counter(notes.read()) == {"made": 4, "gone": 4, "shared": 2, "quiet": 2}
-    assert set(outcomes(lab)) == {(cell, stage) for cell in (OLD, NEW) for stage in ("class", "kernel")}
+    assert set(verdicts(lab)) == {(cell, stage) for cell in (OLD, NEW) for stage in ("class", "kernel")}
 
 
 @pytest.mark.parametrize(
@@ -435,16 +435,16 @@ def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
 
     run(plan(timed, replaying("kernel", suspend)), lab)
 
-    assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
+    assert verdicts(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
     reading = read(lab.store.attempts(stage="class")[0], lab.claims)
     assert reading.observation is None
     assert not adhoc.is_usable(reading, lab.experiment)
-    assert all("paused for 600 s (this machine was suspended" in verdict.reason for verdict in reading.verdicts)
+    assert all("paused for 600 s (this machine was suspended" in judgement.reason for judgement in reading.judgements)
     assert json.loads(reading.raw()["pauses.json"])[0]["seconds"] == pytest.approx(600, abs=1)
 
     run(plan(replaying("class", measures_time=True), replaying("kernel"), only_missing=True), lab)
 
-    assert outcomes(lab)[OLD, "class"] == {"HELD"}
+    assert verdicts(lab)[OLD, "class"] == {"HELD"}
     assert len(lab.store.attempts(stage="kernel")) == 1
 
 

@@ -28,7 +28,7 @@ def test_a_failed_stage_gives_only_its_cause(stage, file):
     result = judged(stage, VERSION, raw)
 
     assert result.problem == CAUSE
-    assert {verdict.outcome.value for verdict in result.verdicts} == {"UNKNOWN"}
+    assert {judgement.verdict.value for judgement in result.judgements} == {"UNKNOWN"}
 
 
 def test_a_file_that_is_absent_without_a_cause_is_named(stage, file):

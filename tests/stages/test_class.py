@@ -23,8 +23,8 @@ from tests.captures_helper import (
     mutant_cases,
     nothing_shows_the_cell,
     observation_of,
-    outcomes,
     read_tables,
+    verdicts,
     versions,
     without,
 )
@@ -57,7 +57,7 @@ def test_every_claim_for_the_version_held(version):
     claims = applicable(STAGE, version)
 
     assert "class-views-agree" in claims
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
+    assert verdicts(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 def test_tables_and_notes_show_views_that_differ():
@@ -219,7 +219,7 @@ def test_mutant_of_the_feature_gates_is_detected(version):
     raw = load(version, STAGE)
     edit_text(raw, "gates-apiserver.txt", '"PodLevelResources",stage="BETA"} 1', '"PodLevelResources",stage="BETA"} 0')
 
-    assert set(outcomes(STAGE, version, raw).values()) <= {"FALSIFIED", "UNKNOWN"}
+    assert set(verdicts(STAGE, version, raw).values()) <= {"FALSIFIED", "UNKNOWN"}
 
 
 def test_an_unparsable_mutant_reports_the_reason():
@@ -228,4 +228,4 @@ def test_an_unparsable_mutant_reports_the_reason():
     judgement = judged(STAGE, "v1.34.12", raw)
 
     assert re.search(r"pod-cgroups: .*not JSON", judgement.problem)
-    assert {verdict.reason for verdict in judgement.verdicts} == {judgement.problem}
+    assert {judgement.reason for judgement in judgement.judgements} == {judgement.problem}

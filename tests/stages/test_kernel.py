@@ -27,8 +27,8 @@ from tests.captures_helper import (
     mutant_cases,
     nothing_shows_the_cell,
     observation_of,
-    outcomes,
     read_tables,
+    verdicts,
     versions,
     without,
 )
@@ -71,7 +71,7 @@ def test_every_claim_for_the_version_held(version):
     claims = applicable(STAGE, version)
 
     assert FORMULAS in claims
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
+    assert verdicts(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -99,7 +99,7 @@ def test_a_cpu_quota_doubled_by_the_kernel_is_read_as_the_kubelet_wrote_it():
     for level in ("pod", "container"):
         set_file("ctl-burstable", level, "cpu.max", "100000 200000")(raw)
 
-    assert outcomes(STAGE, "v1.34.12", raw) == outcomes(STAGE, "v1.34.12", load("v1.34.12", STAGE))
+    assert verdicts(STAGE, "v1.34.12", raw) == verdicts(STAGE, "v1.34.12", load("v1.34.12", STAGE))
 
 
 def test_a_cpu_quota_is_unchanged_if_the_experiment_sets_the_period():
@@ -369,11 +369,11 @@ def test_mutant_of_any_compared_value_falsifies_the_formulas_or_leaves_them_unkn
     version = "v1.34.12"
     raw = load(version, STAGE)
 
-    for value, outcome in ((other, "FALSIFIED"), (None, "UNKNOWN")):
+    for value, verdict in ((other, "FALSIFIED"), (None, "UNKNOWN")):
         changed = dict(raw)
         set_file(name, level, file, value)(changed)
 
-        assert outcomes(STAGE, version, changed)[FORMULAS] == outcome
+        assert verdicts(STAGE, version, changed)[FORMULAS] == verdict
         check_shown(STAGE, version, changed)
 
 
@@ -382,5 +382,5 @@ def test_mutant_with_a_malformed_cpu_max_is_still_shown(text):
     raw = load("v1.34.12", STAGE)
     set_file("be", "pod", "cpu.max", text)(raw)
 
-    assert outcomes(STAGE, "v1.34.12", raw)[FORMULAS] == "FALSIFIED"
+    assert verdicts(STAGE, "v1.34.12", raw)[FORMULAS] == "FALSIFIED"
     check_shown(STAGE, "v1.34.12", raw)

@@ -18,8 +18,8 @@ from tests.captures_helper import (
     mutant_cases,
     nothing_shows_the_cell,
     observation_of,
-    outcomes,
     read_tables,
+    verdicts,
     versions,
     without,
 )
@@ -36,7 +36,7 @@ def test_every_claim_for_the_version_held(version):
     claims = applicable(STAGE, version)
 
     assert CONTROLS in claims
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
+    assert verdicts(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 def test_responses_of_a_capture():
@@ -270,7 +270,7 @@ def test_mutant_rejected_by_a_quota_with_the_same_name_prefix(version):
     raw = load(version, STAGE)
     refuse_by("no-besteffort-elsewhere")(raw)
 
-    assert outcomes(STAGE, version, raw)[CONTROLS] == "UNKNOWN"
+    assert verdicts(STAGE, version, raw)[CONTROLS] == "UNKNOWN"
 
 
 @pytest.mark.parametrize("status", [124, 137, 255])
@@ -278,4 +278,4 @@ def test_mutant_of_a_killed_kubectl_that_printed_a_rejection(status):
     raw = load("v1.34.12", STAGE)
     set_answer("be", exit=status)(raw)
 
-    assert outcomes(STAGE, "v1.34.12", raw)[CONTROLS] == "UNKNOWN"
+    assert verdicts(STAGE, "v1.34.12", raw)[CONTROLS] == "UNKNOWN"

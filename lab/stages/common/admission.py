@@ -262,12 +262,12 @@ def _describe_replicas(replicas: JSON) -> str:
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
-    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no outcome needs them."""
+    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no result needs them."""
     admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
     stuck: list[str] = []
     for home in read_homes(raw).values():
-        rollouts |= {pod: verdict.text for pod, verdict in home.rollouts.items()}
+        rollouts |= {pod: result.text for pod, result in home.rollouts.items()}
         stuck += home.stuck
     files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
     for name in files:

@@ -55,8 +55,8 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
         pending = []
         for pod in pods:
             running = {container.name for container in pod.containers if container.status.is_running}
-            for name, outcome in inside.observe_inside(pod, records).writes.items():
-                if name in running and outcome.value != "done":
+            for name, result in inside.observe_inside(pod, records).writes.items():
+                if name in running and result.value != "done":
                     pending.append(f"{pod.name}/{name}")
         pending += [pod.name for pod in pods if _has_stale_phase(pod)]
         return not pending, f"still writing: {', '.join(pending)}"

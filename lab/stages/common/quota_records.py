@@ -41,7 +41,7 @@ def _is_used_by_pods(resource: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class RolloutVerdict:
+class RolloutResult:
     """How the rollout of a Deployment fares under the quotas."""
 
     text: str
@@ -54,18 +54,18 @@ class Home:
 
     pods: list[str]
     quotas: list[Quota]
-    rollouts: dict[str, RolloutVerdict]
+    rollouts: dict[str, RolloutResult]
     error: str
     """Why the quotas could not be read."""
 
     @property
     def stuck(self) -> list[str]:
         """The pods of the Deployments whose rollout cannot replace a single pod."""
-        return [pod for pod, verdict in self.rollouts.items() if verdict.is_stuck]
+        return [pod for pod, result in self.rollouts.items() if result.is_stuck]
 
 
 def read_homes(raw: Raw) -> dict[str, Home]:
-    """Return the last record of every namespace. Unreadable records are skipped: no outcome needs them."""
+    """Return the last record of every namespace. Unreadable records are skipped: no result needs them."""
     homes = {}
     files = sorted(name for name in raw if name.startswith(QUOTAS_PREFIX))
     for name in files:
@@ -80,43 +80,43 @@ def read_homes(raw: Raw) -> dict[str, Home]:
     return homes
 
 
-def judge_rollout(trial: JSON) -> RolloutVerdict:
+def judge_rollout(trial: JSON) -> RolloutResult:
     """Say how a rollout of the unchanged pod template fares under the quotas."""
     if "error" in trial:
-        return RolloutVerdict(f"cannot tell whether a rollout fits: {trial['error']}")
+        return RolloutResult(f"cannot tell whether a rollout fits: {trial['error']}")
     if "rejection" in trial:
-        return RolloutVerdict(
+        return RolloutResult(
             f"its replicas are counted, but the API server rejects the Deployment: {trial['rejection']}"
         )
     if trial["replicas"] == 0:
-        return RolloutVerdict("a rollout creates no pods, because replicas is 0")
+        return RolloutResult("a rollout creates no pods, because replicas is 0")
     if trial["existing"] < trial["replicas"]:
-        return RolloutVerdict("a rollout cannot complete, because not all replicas fit")
+        return RolloutResult("a rollout cannot complete, because not all replicas fit")
     if trial["strategy"]["type"] == "Recreate":
-        return RolloutVerdict("a rollout needs no surge, because the strategy is Recreate")
+        return RolloutResult("a rollout needs no surge, because the strategy is Recreate")
     if "surge" not in trial:
-        return RolloutVerdict("a rollout needs no surge, because maxSurge is 0")
+        return RolloutResult("a rollout needs no surge, because maxSurge is 0")
     return _judge_surge(trial)
 
 
-def _judge_surge(trial: JSON) -> RolloutVerdict:
+def _judge_surge(trial: JSON) -> RolloutResult:
     bounds = compute_bounds(trial["replicas"], trial["strategy"])
     admitted = trial["surge"]["admitted"]
     rejection = trial["surge"]["rejection"]
     if admitted == bounds.surge:
-        return RolloutVerdict(f"a rollout's surge of {count(bounds.surge, 'pod')} fits")
+        return RolloutResult(f"a rollout's surge of {count(bounds.surge, 'pod')} fits")
     if EXCEEDED not in rejection:
-        return RolloutVerdict(f"cannot tell whether a rollout fits: {rejection}")
+        return RolloutResult(f"cannot tell whether a rollout fits: {rejection}")
     if admitted:
-        return RolloutVerdict(
+        return RolloutResult(
             f"a rollout proceeds more slowly, because only {admitted} of {bounds.surge} surge pods fit: {rejection}"
         )
     if bounds.unavailable:
-        return RolloutVerdict(
+        return RolloutResult(
             f"a rollout proceeds more slowly, because no surge pod fits; maxUnavailable lets it replace "
             f"{count(bounds.unavailable, 'pod')} at a time: {rejection}"
         )
-    return RolloutVerdict(
+    return RolloutResult(
         f"{STUCK}, because no surge pod fits and maxUnavailable is {_explain_zero(trial)}: {rejection}. "
         "Raise the quota, or set maxUnavailable to 1 if one replica may be down",
         is_stuck=True,

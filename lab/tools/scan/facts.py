@@ -28,7 +28,7 @@ _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 class Situation(enum.Enum):
-    """The outcome for a pod spec."""
+    """The result for a pod spec."""
 
     WRONG_CLASS = enum.auto()
     """A new pod gets a wrong class."""

@@ -48,20 +48,20 @@ class _ChangeFilter:
 
 
 def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
-    """Return the outcome and the events of every step, and the pods and values that it changed or that claims read."""
-    outcomes = []
+    """Return the result and the events of every step, and the pods and values that it changed or that claims read."""
+    results = []
     states: list[Entry] = []
     changes = _ChangeFilter()
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
     for name, step in results.steps.items():
-        outcomes.append(_describe_outcome(step))
+        results.append(_describe_result(step))
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
             states += changes.hide_unchanged(state)
     return [
-        Table(("Step",), outcomes),
+        Table(("Step",), results),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
         Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
         Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),
@@ -76,14 +76,14 @@ def _get_events(step: StepResult) -> Sequence[Event]:
     return step.snapshot.events if step.snapshot else ()
 
 
-def _describe_outcome(step: StepResult) -> Entry:
-    outcome = "did not finish" if step.problem else format_known(step.answer)
+def _describe_result(step: StepResult) -> Entry:
+    result = "did not finish" if step.problem else format_known(step.answer)
     tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
-    tone = tones.get(outcome, "bad")
-    is_routine = outcome == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
+    tone = tones.get(result, "bad")
+    is_routine = result == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
     if step.command and not step.problem:
-        outcome = f"exit code {step.command.exit_code}"
-    return Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
+        result = f"exit code {step.command.exit_code}"
+    return Entry((step.name,), result, "Outcome", tone, is_default=is_routine)
 
 
 def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:

@@ -3,7 +3,7 @@
 Bad news and good news both need evidence, and "cannot tell" is what remains. For example, this pod is *not* ready,
 although each of its containers is fine, because its Ready condition is False::
 
-    migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with a finding KEPT_RUNNING for proxy
+    migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with an indication KEPT_RUNNING for proxy
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ CONTROLLER_LAG_S = 2
 """A controller learns of a pod's end so much later, and its deadline runs on."""
 
 
-class Verdict(enum.IntEnum):
+class Outcome(enum.IntEnum):
     """The answer about a pod, the worst first."""
 
     FAILED = enum.auto()
@@ -42,7 +42,7 @@ class Verdict(enum.IntEnum):
 
 
 class Cause(enum.Enum):
-    """What a finding says."""
+    """What an indication says."""
 
     # These decide FAILED.
     ENDED_BY_KUBELET = enum.auto()
@@ -81,7 +81,7 @@ class Cause(enum.Enum):
     NO_PROBE_RESULT = enum.auto()
     YOUNG_KUBELET = enum.auto()
     MAY_NEED_PEERS = enum.auto()
-    # These only qualify a verdict.
+    # These only qualify an outcome.
     PROBE_ERROR = enum.auto()
     PROBE_NOT_SEEN = enum.auto()
     PROBE_UNREPORTED = enum.auto()
@@ -115,7 +115,7 @@ _UP_TO_THE_PROGRAM = (
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Indication:
     """A piece of evidence about a pod, or about its ``container``."""
 
     cause: Cause
@@ -127,23 +127,23 @@ class Finding:
     """How long a watch has to last to decide it."""
     starvation: Starvation | None = None
     schedule: Schedule | None = None
-    alone: Outcome | None = None
+    alone: Assessment | None = None
     """What became of a pod without its peers."""
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
-    """A verdict, the findings that decide it, and the ``reservations`` that qualify it."""
+class Assessment:
+    """An outcome, the indications that decide it, and the ``reservations`` that qualify it."""
 
-    verdict: Verdict = Verdict.UNKNOWN
-    findings: tuple[Finding, ...] = ()
-    reservations: tuple[Finding, ...] = ()
+    outcome: Outcome = Outcome.UNKNOWN
+    indications: tuple[Indication, ...] = ()
+    reservations: tuple[Indication, ...] = ()
     expectations: Expectations = BARE_POD
 
     @property
     def is_good(self) -> bool:
         """Whether the pod is ready or has completed."""
-        return self.verdict in (Verdict.READY, Verdict.COMPLETED)
+        return self.outcome in (Outcome.READY, Outcome.COMPLETED)
 
     @property
     def is_plain(self) -> bool:
@@ -153,103 +153,103 @@ class Outcome:
     @property
     def exit_code(self) -> int:
         """That of `lab try --real-images` for this pod alone."""
-        if self.verdict is Verdict.FAILED:
+        if self.outcome is Outcome.FAILED:
             return EXIT_FALSIFIED
         return EXIT_OK if self.is_good else EXIT_UNKNOWN
 
 
-def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Outcome:
+def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Assessment:
     """Return the outcome of a pod at the end of its watch."""
-    outcome = replace(_find_verdict(pod, expected), expectations=expected)
-    if _may_need_peers(pod, outcome):
-        outcome = _cannot_tell(Finding(Cause.MAY_NEED_PEERS, alone=outcome))
+    assessment = replace(_find_outcome(pod, expected), expectations=expected)
+    if _may_need_peers(pod, assessment):
+        assessment = _cannot_tell(Indication(Cause.MAY_NEED_PEERS, alone=assessment))
     admission = pod.admission
     # The pods of a Job take turns.
     if admission and admission.admitted_pods is not None and not expected.is_job:
-        verdict = min(outcome.verdict, Verdict.NOT_READY)
-        findings = outcome.findings if outcome.verdict is verdict else ()
-        outcome = Outcome(verdict, (*findings, Finding(Cause.OVER_QUOTA)))
-    if outcome.is_good and admission and admission.owner_rejection:
-        outcome = _cannot_tell(Finding(Cause.PARTIAL_MANIFEST))
-    reservations = list(outcome.reservations)
-    if outcome.is_good and expected.peers in (Peers.NAMED, Peers.ORDERED):
-        reservations.append(Finding(Cause.DISTINCT_PODS))
-    if outcome.is_good and admission and admission.is_rollout_stuck:
-        reservations.append(Finding(Cause.STUCK_ROLLOUT))
+        outcome = min(assessment.outcome, Outcome.NOT_READY)
+        indications = assessment.indications if assessment.outcome is outcome else ()
+        assessment = Assessment(outcome, (*indications, Indication(Cause.OVER_QUOTA)))
+    if assessment.is_good and admission and admission.owner_rejection:
+        assessment = _cannot_tell(Indication(Cause.PARTIAL_MANIFEST))
+    reservations = list(assessment.reservations)
+    if assessment.is_good and expected.peers in (Peers.NAMED, Peers.ORDERED):
+        reservations.append(Indication(Cause.DISTINCT_PODS))
+    if assessment.is_good and admission and admission.is_rollout_stuck:
+        reservations.append(Indication(Cause.STUCK_ROLLOUT))
     if expected.unapplied:
-        reservations.append(Finding(Cause.UNAPPLIED_FIELDS))
+        reservations.append(Indication(Cause.UNAPPLIED_FIELDS))
     if pod.ignored_sub_paths:
-        reservations.append(Finding(Cause.IGNORED_SUB_PATH))
-    return replace(outcome, reservations=tuple(reservations), expectations=expected)
+        reservations.append(Indication(Cause.IGNORED_SUB_PATH))
+    return replace(assessment, reservations=tuple(reservations), expectations=expected)
 
 
-def _may_need_peers(pod: WatchedPod, outcome: Outcome) -> bool:
-    peers = outcome.expectations.peers
+def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
+    peers = assessment.expectations.peers
     is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
-    if peers is Peers.NONE or is_alone_in_a_cluster or not outcome.findings:
+    if peers is Peers.NONE or is_alone_in_a_cluster or not assessment.indications:
         return False
-    return all(finding.cause in _UP_TO_THE_PROGRAM for finding in outcome.findings)
+    return all(indication.cause in _UP_TO_THE_PROGRAM for indication in assessment.indications)
 
 
-def _find_verdict(pod: WatchedPod, expected: Expectations) -> Outcome:
+def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
     if failures := tuple(_iter_failures(pod)):
-        return Outcome(Verdict.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
+        return Assessment(Outcome.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
     for name, container in pod.containers.items():
         is_working = container.is_running and not (container.has_failed or container.was_signalled)
         if container.delay and not (expected.must_complete and is_working):
-            return _cannot_tell(Finding(Cause.STARVED, name, starvation=container.delay))
+            return _cannot_tell(Indication(Cause.STARVED, name, starvation=container.delay))
     if pod.problem:
-        return Outcome(Verdict.NOT_READY if pod.is_problem_own else Verdict.UNKNOWN, (Finding(Cause.OBSTACLE),))
+        return Assessment(Outcome.NOT_READY if pod.is_problem_own else Outcome.UNKNOWN, (Indication(Cause.OBSTACLE),))
     if killing := _check_signals(pod):
         return killing
-    outcome = Outcome(Verdict.COMPLETED)
+    assessment = Assessment(Outcome.COMPLETED)
     if not _has_completed(pod):
-        outcome = _check_containers(pod, expected) or _check_probes(pod, expected) or _check_readiness(pod, expected)
+        assessment = _check_containers(pod, expected) or _check_probes(pod, expected) or _check_readiness(pod, expected)
     overrun = _check_deadline(pod, expected)
-    return overrun if overrun and overrun.verdict <= outcome.verdict else outcome
+    return overrun if overrun and overrun.outcome <= assessment.outcome else assessment
 
 
-def _cannot_tell(finding: Finding) -> Outcome:
-    return Outcome(Verdict.UNKNOWN, (finding,))
+def _cannot_tell(indication: Indication) -> Assessment:
+    return Assessment(Outcome.UNKNOWN, (indication,))
 
 
 def _select(pod: WatchedPod, kind: str) -> dict[str, WatchedContainer]:
     return {name: container for name, container in pod.containers.items() if container.kind == kind}
 
 
-def _iter_failures(pod: WatchedPod) -> Iterator[Finding]:
+def _iter_failures(pod: WatchedPod) -> Iterator[Indication]:
     has_run = any(container.was_created for container in pod.containers.values())
     if pod.was_evicted or (has_run and pod.status and pod.status.reason):
-        yield Finding(Cause.ENDED_BY_KUBELET)
+        yield Indication(Cause.ENDED_BY_KUBELET)
     for name, container in pod.containers.items():
         if container.is_at_fault:
             yield from _iter_faults(pod, name, container)
         elif _will_restart(pod, container):
-            yield Finding(Cause.COMING_RESTART, name)
+            yield Indication(Cause.COMING_RESTART, name)
 
 
-def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Iterator[Finding]:
+def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Iterator[Indication]:
     kills = []
     if oom_kill := container.find(Kind.OOM_KILL):
         # A pod's limit is by default the sum of its containers' limits, and the kernel may reach it first.
         is_derived = pod.usage.limit_mib in (None, container.usage.limit_mib)
         is_own = oom_kill.limit is Limit.POD and is_derived and container.usage.is_full
-        kills.append(Finding(Cause.OOM_KILL, name, limit=Limit.CONTAINER if is_own else oom_kill.limit))
+        kills.append(Indication(Cause.OOM_KILL, name, limit=Limit.CONTAINER if is_own else oom_kill.limit))
     probe_kill = container.find(Kind.PROBE_KILL)
     if probe_kill and not container.delay:
-        kills.append(Finding(Cause.PROBE_KILL, name, probe=probe_kill.probe))
+        kills.append(Indication(Cause.PROBE_KILL, name, probe=probe_kill.probe))
     if any(event.hook is Hook.POST_START for event in container.events):
-        kills.append(Finding(Cause.HOOK_KILL, name))
+        kills.append(Indication(Cause.HOOK_KILL, name))
     if kills:
         yield from kills
     elif container.reason == START_ERROR:
-        yield Finding(Cause.START_ERROR, name)
+        yield Indication(Cause.START_ERROR, name)
     elif container.exit_code and not (probe_kill and container.delay):
-        yield Finding(Cause.ERROR_EXIT, name)
+        yield Indication(Cause.ERROR_EXIT, name)
     elif container.kind == INIT and container.has_succeeded and list_error_codes(container):
-        yield Finding(Cause.INIT_RETRY, name)
+        yield Indication(Cause.INIT_RETRY, name)
     else:
-        yield Finding(Cause.RESTART_OF_ALL if container.reason == REMOVED else Cause.RESTART, name)
+        yield Indication(Cause.RESTART_OF_ALL if container.reason == REMOVED else Cause.RESTART, name)
 
 
 def list_error_codes(container: WatchedContainer) -> list[int]:
@@ -258,11 +258,11 @@ def list_error_codes(container: WatchedContainer) -> list[int]:
     return list(dict.fromkeys(codes))
 
 
-def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Finding]) -> Iterator[Finding]:
+def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Indication]) -> Iterator[Indication]:
     if expected.must_complete:
         yield from _iter_job_reaction(pod, expected)
     elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
-        yield Finding(Cause.AFTER_RETRY)
+        yield Indication(Cause.AFTER_RETRY)
 
 
 def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
@@ -278,12 +278,12 @@ def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
     return container.kind == REGULAR_CONTAINER and container.restart_policy == "Always"
 
 
-def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Finding]:
+def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Indication]:
     """See ``pastBackoffLimitOnFailure`` and ``exceedsBackoffLimit`` in pkg/controller/job/job_controller.go."""
     overrun = _check_deadline(pod, expected) if expected.is_job else None
     if overrun:
-        if overrun.verdict is Verdict.FAILED:
-            yield from overrun.findings
+        if overrun.outcome is Outcome.FAILED:
+            yield from overrun.indications
         return
     limit = expected.backoff_limit
     if limit is None or pod.status is None:
@@ -292,11 +292,11 @@ def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Find
     if counts_restarts and pod.status.restarts >= max(1, limit):
         # The controller only sees the restarts of a pod that still runs.
         if not pod.status.is_finished:
-            yield Finding(Cause.JOB_FAILS)
+            yield Indication(Cause.JOB_FAILS)
     elif _has_completed(pod):
-        yield Finding(Cause.JOB_COMPLETES)
+        yield Indication(Cause.JOB_COMPLETES)
     elif pod.status.phase == "Failed":
-        yield Finding(Cause.JOB_RETRIES if limit else Cause.JOB_FAILS)
+        yield Indication(Cause.JOB_RETRIES if limit else Cause.JOB_FAILS)
 
 
 def _has_completed(pod: WatchedPod) -> bool:
@@ -309,17 +309,17 @@ def _has_completed(pod: WatchedPod) -> bool:
     return bool(_select(pod, SIDECAR)) and all(container.has_succeeded for container in regular)
 
 
-def _check_signals(pod: WatchedPod) -> Outcome | None:
+def _check_signals(pod: WatchedPod) -> Assessment | None:
     """The kubelet also stops the sidecars of a pod that has completed."""
     names = [name for name, container in pod.containers.items() if container.was_signalled]
     if not names or _has_completed(pod):
         return None
     if pod.starvation:
-        return _cannot_tell(Finding(Cause.STARVED, names[0], starvation=pod.starvation))
-    return Outcome(Verdict.FAILED, tuple(Finding(Cause.BEING_KILLED, name) for name in names))
+        return _cannot_tell(Indication(Cause.STARVED, names[0], starvation=pod.starvation))
+    return Assessment(Outcome.FAILED, tuple(Indication(Cause.BEING_KILLED, name) for name in names))
 
 
-def _check_deadline(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+def _check_deadline(pod: WatchedPod, expected: Expectations) -> Assessment | None:
     """A cluster may create a pod faster than the lab's node, so only the time since its first start can blame it."""
     if expected.deadline_s is None or pod.started_s is None:
         return None
@@ -329,14 +329,14 @@ def _check_deadline(pod: WatchedPod, expected: Expectations) -> Outcome | None:
     own_s = end_s - pod.started_s
     if own_s - _find_probe_slack_s(pod, expected) > expected.deadline_s + ROUNDING_S:
         if starvation := _find_slowdown(pod):
-            return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=own_s, starvation=starvation))
-        return Outcome(Verdict.FAILED, (Finding(Cause.DEADLINE, elapsed_s=own_s),))
+            return _cannot_tell(Indication(Cause.NEAR_DEADLINE, elapsed_s=own_s, starvation=starvation))
+        return Assessment(Outcome.FAILED, (Indication(Cause.DEADLINE, elapsed_s=own_s),))
     if _has_completed(pod) and pod.status and not pod.status.is_finished:
         # A sidecar may take the whole grace period to stop.
         end_s += pod.spec.get("terminationGracePeriodSeconds", DEFAULT_GRACE_S)
     total_s = expected.turns * (end_s - (pod.created_s or pod.started_s) + CONTROLLER_LAG_S)
     if total_s > expected.deadline_s:
-        return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=total_s))
+        return _cannot_tell(Indication(Cause.NEAR_DEADLINE, elapsed_s=total_s))
     return None
 
 
@@ -361,19 +361,19 @@ def _find_slowdown(pod: WatchedPod) -> Starvation | None:
     return next(filter(None, [pod.starvation, pod.slow_start, *slowdowns]), None)
 
 
-def _check_containers(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+def _check_containers(pod: WatchedPod, expected: Expectations) -> Assessment | None:
     """Name the first container that keeps the pod from being ready. A Job need not be ready."""
     for name, container in pod.containers.items():
         if container.ready or container.has_succeeded:
             continue
         if container.ready is None:
-            return _cannot_tell(Finding(Cause.UNCLEAR_STATE, name))
+            return _cannot_tell(Indication(Cause.UNCLEAR_STATE, name))
         if not container.was_created:
-            return Outcome(Verdict.NOT_READY, (Finding(Cause.NOT_CREATED, name),))
+            return Assessment(Outcome.NOT_READY, (Indication(Cause.NOT_CREATED, name),))
         if not container.is_running:
-            return _cannot_tell(Finding(Cause.UNCLEAR_STATE, name))
+            return _cannot_tell(Indication(Cause.UNCLEAR_STATE, name))
         if container.kind == INIT:
-            return Outcome(Verdict.NOT_READY, (Finding(Cause.STILL_INITIALIZING, name),))
+            return Assessment(Outcome.NOT_READY, (Indication(Cause.STILL_INITIALIZING, name),))
         must_be_ready = not expected.must_complete and not _list_completed(pod)
         if silent := _find_silent_probe(pod, name):
             holds_back_others = container.kind == SIDECAR and silent.probe is Probe.STARTUP
@@ -381,11 +381,11 @@ def _check_containers(pod: WatchedPod, expected: Expectations) -> Outcome | None
                 return _cannot_tell(silent)
         if must_be_ready:
             cause = Cause.NO_LONGER_READY if pod.find_first_s(Kind.UNREADY) else Cause.NEVER_READY
-            return Outcome(Verdict.NOT_READY, (Finding(cause, name),))
+            return Assessment(Outcome.NOT_READY, (Indication(cause, name),))
     return None
 
 
-def _find_silent_probe(pod: WatchedPod, name: str) -> Finding | None:
+def _find_silent_probe(pod: WatchedPod, name: str) -> Indication | None:
     """Return the probe that a running container waits for, unless it has failed.
 
     A kubelet runs a plain readiness probe as soon as the container runs. Only one that is younger than the period
@@ -404,26 +404,26 @@ def _find_silent_probe(pod: WatchedPod, name: str) -> Finding | None:
     if schedule is None or name in failed or pod.find_first_s(Kind.UNREADY):
         return None
     if "" in failed:
-        return Finding(Cause.UNCLEAR_PROBE, name, probe=probe)
+        return Indication(Cause.UNCLEAR_PROBE, name, probe=probe)
     start = container.find(Kind.STARTED)
     running_s = pod.end_s - (start.time_s or pod.end_s) if start else 0
     is_plain = not startup and not schedule.delay_s and schedule.successes == 1
     cause = Cause.YOUNG_KUBELET if is_plain and LAG_S < running_s < schedule.period_s else Cause.NO_PROBE_RESULT
     needed_s = schedule.delay_s + schedule.compute_time_s(schedule.successes)
-    return Finding(cause, name, probe=probe, needed_s=needed_s, schedule=schedule)
+    return Indication(cause, name, probe=probe, needed_s=needed_s, schedule=schedule)
 
 
 def _list_completed(pod: WatchedPod) -> list[str]:
     return [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.has_succeeded]
 
 
-def _check_probes(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+def _check_probes(pod: WatchedPod, expected: Expectations) -> Assessment | None:
     """A Job may complete before a failing probe has any effect."""
     if expected.must_complete:
         return None
     failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
-    if own := tuple(finding for finding in failing if not finding.starvation):
-        return Outcome(Verdict.NOT_READY, own)
+    if own := tuple(indication for indication in failing if not indication.starvation):
+        return Assessment(Outcome.NOT_READY, own)
     undecided = [*failing, *_list_open_probes(pod, ProbeState.UNCLEAR, Cause.UNCLEAR_PROBE)]
     if not undecided:
         return None
@@ -431,44 +431,46 @@ def _check_probes(pod: WatchedPod, expected: Expectations) -> Outcome | None:
     return _cannot_tell(replace(first, cause=Cause.STARVED) if first.starvation else first)
 
 
-def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[Finding]:
-    def build(name: str, item: OpenProbe) -> Finding:
+def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[Indication]:
+    def build(name: str, item: OpenProbe) -> Indication:
         needed_s = item.decided_s - (pod.started_s or item.decided_s)
-        return Finding(cause, name, probe=item.probe, needed_s=needed_s, starvation=item.starvation)
+        return Indication(cause, name, probe=item.probe, needed_s=needed_s, starvation=item.starvation)
 
-    findings = []
+    indications = []
     for name, container in pod.containers.items():
-        findings += [build(name, item) for item in container.open_probes if item.state is state]
-    return findings
+        indications += [build(name, item) for item in container.open_probes if item.state is state]
+    return indications
 
 
-def _check_readiness(pod: WatchedPod, expected: Expectations) -> Outcome:
+def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
     """No container has failed, and each one runs or has completed."""
     running = [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.is_running]
     if running and _list_completed(pod):
-        return Outcome(Verdict.NOT_READY, tuple(Finding(Cause.KEPT_RUNNING, name) for name in running))
+        return Assessment(Outcome.NOT_READY, tuple(Indication(Cause.KEPT_RUNNING, name) for name in running))
     if running and expected.must_complete:
-        unfinished = Finding(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
+        unfinished = Indication(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
         failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
-        threats = [finding for finding in failing if finding.probe is Probe.LIVENESS and not finding.starvation]
-        return Outcome(Verdict.UNKNOWN, (unfinished, *threats))
+        threats = [
+            indication for indication in failing if indication.probe is Probe.LIVENESS and not indication.starvation
+        ]
+        return Assessment(Outcome.UNKNOWN, (unfinished, *threats))
     if running and pod.status and pod.status.is_ready:
-        return Outcome(Verdict.READY, reservations=tuple(_list_reservations(pod, expected)))
+        return Assessment(Outcome.READY, reservations=tuple(_list_reservations(pod, expected)))
     if running and pod.spec.get("readinessGates"):
-        return _cannot_tell(Finding(Cause.READINESS_GATE))
-    return Outcome()
+        return _cannot_tell(Indication(Cause.READINESS_GATE))
+    return Assessment()
 
 
-def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Finding]:
-    findings = [
-        Finding(Cause.PROBE_ERROR, name) for name, item in pod.containers.items() if item.find(Kind.PROBE_ERROR)
+def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indication]:
+    indications = [
+        Indication(Cause.PROBE_ERROR, name) for name, item in pod.containers.items() if item.find(Kind.PROBE_ERROR)
     ]
-    findings += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
-    findings += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
+    indications += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
+    indications += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
     ready_times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
     available_s = max(ready_times, default=pod.end_s) + expected.min_ready_s
     if expected.min_ready_s and available_s > pod.end_s:
-        findings.append(Finding(Cause.NOT_YET_AVAILABLE, needed_s=available_s - (pod.started_s or pod.end_s)))
+        indications.append(Indication(Cause.NOT_YET_AVAILABLE, needed_s=available_s - (pod.started_s or pod.end_s)))
     if pod.spec.get("activeDeadlineSeconds"):
-        findings.append(Finding(Cause.COMING_DEADLINE))
-    return findings
+        indications.append(Indication(Cause.COMING_DEADLINE))
+    return indications

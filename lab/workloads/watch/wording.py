@@ -9,14 +9,14 @@ from lab.core.formatting import count
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Cause, Finding, Outcome, Verdict, decide, list_error_codes
+from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide, list_error_codes
 
 _COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
 """Their sentences have the number of pods."""
-_WITHOUT_FINDING = {
-    Verdict.READY: "ready",
-    Verdict.COMPLETED: "completed",
-    Verdict.UNKNOWN: "cannot tell: at the end of the watch, its status said neither that it is ready nor that it ended",
+_WITHOUT_INDICATION = {
+    Outcome.READY: "ready",
+    Outcome.COMPLETED: "completed",
+    Outcome.UNKNOWN: "cannot tell: at the end of the watch, its status said neither that it is ready nor that it ended",
 }
 
 
@@ -29,50 +29,54 @@ def format_memory(usage: Usage) -> str:
     return text if usage.is_exact else f"at least {text}"
 
 
-def describe_outcome(pod: WatchedPod, outcome: Outcome | None = None) -> str:
+def describe_outcome(pod: WatchedPod, assessment: Assessment | None = None) -> str:
     """Say in one sentence, without its subject, what became of a pod. By default, it is judged as a bare pod."""
-    outcome = outcome or decide(pod)
-    text = _describe_verdict(pod, outcome)
-    is_counted = any(finding.cause in _COUNTING_PODS for finding in (*outcome.findings, *outcome.reservations))
-    if outcome.expectations.pods > 1 and pod.started_s and not is_counted:
-        text = f"{text.rstrip('. ')} ({_count_pods(outcome)} ran)"
-    if not outcome.reservations:
+    assessment = assessment or decide(pod)
+    text = _describe_unqualified(pod, assessment)
+    is_counted = any(
+        indication.cause in _COUNTING_PODS for indication in (*assessment.indications, *assessment.reservations)
+    )
+    if assessment.expectations.pods > 1 and pod.started_s and not is_counted:
+        text = f"{text.rstrip('. ')} ({_count_pods(assessment)} ran)"
+    if not assessment.reservations:
         return text
-    reservations = "; ".join(_describe(pod, outcome, finding) for finding in outcome.reservations)
+    reservations = "; ".join(_describe(pod, assessment, indication) for indication in assessment.reservations)
     return f"{text.rstrip('. ')}, but {reservations}"
 
 
-def _count_pods(outcome: Outcome, number: int | None = 1) -> str:
-    return f"{number} of {count(outcome.expectations.pods, 'pod')}"
+def _count_pods(assessment: Assessment, number: int | None = 1) -> str:
+    return f"{number} of {count(assessment.expectations.pods, 'pod')}"
 
 
-def _describe_verdict(pod: WatchedPod, outcome: Outcome) -> str:
+def _describe_unqualified(pod: WatchedPod, assessment: Assessment) -> str:
     clauses = []
-    for name, findings in itertools.groupby(outcome.findings, lambda finding: finding.container):
-        clauses += _describe_findings(pod, outcome, name, list(findings))
+    for name, indications in itertools.groupby(assessment.indications, lambda indication: indication.container):
+        clauses += _describe_indications(pod, assessment, name, list(indications))
     text = "; ".join(clause.rstrip(". ") for clause in clauses[:-1])
-    return f"{text}; {clauses[-1]}".removeprefix("; ") if clauses else _WITHOUT_FINDING[outcome.verdict]
+    return f"{text}; {clauses[-1]}".removeprefix("; ") if clauses else _WITHOUT_INDICATION[assessment.outcome]
 
 
-def _describe_findings(pod: WatchedPod, outcome: Outcome, name: str, findings: list[Finding]) -> list[str]:
+def _describe_indications(
+    pod: WatchedPod, assessment: Assessment, name: str, indications: list[Indication]
+) -> list[str]:
     """The failures of one container share a subject."""
-    if name and outcome.verdict is Verdict.FAILED:
-        faults = [_describe_fault(pod, pod.containers[name], finding) for finding in findings]
+    if name and assessment.outcome is Outcome.FAILED:
+        faults = [_describe_fault(pod, pod.containers[name], indication) for indication in indications]
         noun = "init container" if pod.containers[name].kind == INIT else "container"
         return [f"{noun} {name} {' and '.join(faults)}"]
-    return [_describe(pod, outcome, finding) for finding in findings]
+    return [_describe(pod, assessment, indication) for indication in indications]
 
 
-def _describe_fault(pod: WatchedPod, container: WatchedContainer, finding: Finding) -> str:
-    if finding.cause is Cause.OOM_KILL:
-        return _describe_oom_kill(pod, container, finding.limit)
-    if finding.cause is Cause.INIT_RETRY:
+def _describe_fault(pod: WatchedPod, container: WatchedContainer, indication: Indication) -> str:
+    if indication.cause is Cause.OOM_KILL:
+        return _describe_oom_kill(pod, container, indication.limit)
+    if indication.cause is Cause.INIT_RETRY:
         codes = " or ".join(map(str, list_error_codes(container)))
         times = "once" if container.restarts == 1 else f"{container.restarts} times"
         return f"exited with code {codes} {times}"
     start_error = "the runtime timed out" if container.has_timed_out else "its command could not be run"
     return {
-        Cause.PROBE_KILL: f"was killed after its {finding.probe} probe failed",
+        Cause.PROBE_KILL: f"was killed after its {indication.probe} probe failed",
         Cause.HOOK_KILL: "was killed after its postStart hook failed",
         Cause.START_ERROR: f"never started: {start_error}",
         Cause.ERROR_EXIT: f"exited with code {container.exit_code}",
@@ -80,7 +84,7 @@ def _describe_fault(pod: WatchedPod, container: WatchedContainer, finding: Findi
         Cause.RESTART: "restarted",
         Cause.BEING_KILLED: "is being killed by the kubelet, usually because of a probe or an eviction",
         Cause.COMING_RESTART: f"exited with code {container.exit_code}, and will be restarted",
-    }[finding.cause]
+    }[indication.cause]
 
 
 def _describe_oom_kill(pod: WatchedPod, container: WatchedContainer, limit: Limit | None) -> str:
@@ -97,11 +101,11 @@ def _describe_oom_kill(pod: WatchedPod, container: WatchedContainer, limit: Limi
     assert_never(limit)
 
 
-def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
-    name = finding.container
+def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -> str:
+    name = indication.container
     container = pod.containers.get(name, WatchedContainer())
-    expected = outcome.expectations
-    match finding.cause:
+    expected = assessment.expectations
+    match indication.cause:
         case Cause.ENDED_BY_KUBELET:
             return pod.problem or "was evicted"
         case Cause.OBSTACLE:
@@ -116,30 +120,30 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
         case Cause.NO_LONGER_READY:
             return f"container {name} is no longer ready"
         case Cause.FAILING_PROBE:
-            return f"the {finding.probe} probe of container {name} is failing"
+            return f"the {indication.probe} probe of container {name} is failing"
         case Cause.KEPT_RUNNING:
-            return _describe_kept_running(pod, outcome, name)
+            return _describe_kept_running(pod, assessment, name)
         case Cause.DEADLINE | Cause.NEAR_DEADLINE:
-            return _describe_deadline(outcome, finding)
+            return _describe_deadline(assessment, indication)
         case Cause.AFTER_RETRY:
             if pod.status and pod.status.phase == "Succeeded":
                 return "the pod has completed"
             return "the pod is ready" if pod.status and pod.status.is_ready else "the pod is not ready"
         case Cause.OVER_QUOTA:
             assert pod.admission is not None
-            return f"not ready: its quota admits only {_count_pods(outcome, pod.admission.admitted_pods)}"
+            return f"not ready: its quota admits only {_count_pods(assessment, pod.admission.admitted_pods)}"
         case Cause.MAY_NEED_PEERS:
-            assert finding.alone is not None
-            alone = _describe_verdict(pod, finding.alone)
-            return f"cannot tell: only {_count_pods(outcome)} ran, and it may need its peers (alone: {alone})"
+            assert indication.alone is not None
+            alone = _describe_unqualified(pod, indication.alone)
+            return f"cannot tell: only {_count_pods(assessment)} ran, and it may need its peers (alone: {alone})"
         case Cause.DISTINCT_PODS:
-            return f"only {_count_pods(outcome)} ran, and the others may behave differently"
+            return f"only {_count_pods(assessment)} ran, and the others may behave differently"
         case Cause.STUCK_ROLLOUT:
             return "its quota will stop the next rollout"
         case Cause.PARTIAL_MANIFEST:
             return "its pod did not fail, but the API server rejects the manifest as it is"
         case Cause.YOUNG_KUBELET | Cause.NO_PROBE_RESULT:
-            return _describe_silent_probe(finding)
+            return _describe_silent_probe(indication)
         case Cause.JOB_FAILS:
             return f"with backoffLimit {expected.backoff_limit}, the Job fails"
         case Cause.JOB_RETRIES:
@@ -147,26 +151,26 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
         case Cause.JOB_COMPLETES:
             return "the Job completes all the same"
         case Cause.STARVED:
-            assert finding.starvation is not None
-            question = _ask(container, outcome)
-            return f"cannot tell whether container {name} {question}, because {finding.starvation.summarize()}"
+            assert indication.starvation is not None
+            question = _ask(container, assessment)
+            return f"cannot tell whether container {name} {question}, because {indication.starvation.summarize()}"
         case Cause.UNCLEAR_STATE:
             return f"cannot tell: the state of container {name} is {container.describe_state() or 'not reported'}"
         case Cause.UNCLEAR_PROBE:
-            return f"cannot tell whether the {finding.probe} probe of container {name} still fails"
+            return f"cannot tell whether the {indication.probe} probe of container {name} still fails"
         case Cause.COMING_DEADLINE:
             return f"the kubelet will end it after its activeDeadlineSeconds of {pod.spec['activeDeadlineSeconds']}"
         case Cause.READINESS_GATE:
             return "cannot tell: its containers are ready, but nothing in the lab sets its readinessGates"
         case Cause.UNFINISHED:
             waiting = ", and Helm waits for that" if expected.is_hook else ""
-            return f"has not completed after {finding.elapsed_s:.0f} s{waiting}"
+            return f"has not completed after {indication.elapsed_s:.0f} s{waiting}"
         case Cause.PROBE_ERROR:
             return f"a probe of container {name} could not run, and the kubelet ignored that"
         case Cause.PROBE_NOT_SEEN:
-            return f"the {finding.probe} probe of container {name} may not have run yet"
+            return f"the {indication.probe} probe of container {name} may not have run yet"
         case Cause.PROBE_UNREPORTED:
-            return f"the kubelet drops its events, so the {finding.probe} probe of container {name} may be failing"
+            return f"the kubelet drops its events, so the {indication.probe} probe of container {name} may be failing"
         case Cause.NOT_YET_AVAILABLE:
             return f"not yet for its minReadySeconds of {expected.min_ready_s}"
         case Cause.UNAPPLIED_FIELDS:
@@ -175,42 +179,42 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             volumes = ", ".join(pod.ignored_sub_paths)
             return f"the node's containerd is older than 2.2, and ignores the subPath of image volume {volumes}"
         case _:
-            return f"container {name} {_describe_fault(pod, container, finding)}"
+            return f"container {name} {_describe_fault(pod, container, indication)}"
 
 
-def _describe_silent_probe(finding: Finding) -> str:
-    schedule = finding.schedule
+def _describe_silent_probe(indication: Indication) -> str:
+    schedule = indication.schedule
     assert schedule is not None
-    subject = f"cannot tell: the {finding.probe} probe of container {finding.container}"
-    if finding.cause is Cause.YOUNG_KUBELET:
+    subject = f"cannot tell: the {indication.probe} probe of container {indication.container}"
+    if indication.cause is Cause.YOUNG_KUBELET:
         return f"{subject} has not run yet, as the lab's kubelet is younger than its period of {schedule.period_s} s"
     delay = f"an initial delay of {schedule.delay_s} s and " if schedule.delay_s else ""
     return f"{subject} has no result yet, with {delay}a period of {schedule.period_s} s"
 
 
-def _ask(container: WatchedContainer, outcome: Outcome) -> str:
+def _ask(container: WatchedContainer, assessment: Assessment) -> str:
     if container.has_timed_out:
         return "starts"
-    if outcome.expectations.must_complete and not container.has_failed:
+    if assessment.expectations.must_complete and not container.has_failed:
         return "completes"
     return "passes its probes" if container.has_failed or container.ready else "becomes ready"
 
 
-def _describe_kept_running(pod: WatchedPod, outcome: Outcome, name: str) -> str:
+def _describe_kept_running(pod: WatchedPod, assessment: Assessment, name: str) -> str:
     regular = {key: item for key, item in pod.containers.items() if item.kind == REGULAR_CONTAINER}
     completed = ", ".join(key for key, item in regular.items() if item.has_succeeded)
-    effect = "not completed" if outcome.expectations.must_complete else "not ready"
+    effect = "not completed" if assessment.expectations.must_complete else "not ready"
     return f"{effect}: container {name} still runs after {completed} completed"
 
 
-def _describe_deadline(outcome: Outcome, finding: Finding) -> str:
-    expected = outcome.expectations
+def _describe_deadline(assessment: Assessment, indication: Indication) -> str:
+    expected = assessment.expectations
     field = "activeDeadlineSeconds" if expected.is_job else "progressDeadlineSeconds"
     deadline = f"its {field} of {expected.deadline_s}"
-    elapsed = f"{finding.elapsed_s:.0f} s"
-    if finding.starvation:
-        return f"cannot tell whether it meets {deadline}, because {finding.starvation.summarize()}"
-    if finding.cause is Cause.NEAR_DEADLINE:
+    elapsed = f"{indication.elapsed_s:.0f} s"
+    if indication.starvation:
+        return f"cannot tell whether it meets {deadline}, because {indication.starvation.summarize()}"
+    if indication.cause is Cause.NEAR_DEADLINE:
         subject = f"{expected.turns} such pods in turn take" if expected.turns > 1 else "it took"
         return f"cannot tell whether it meets {deadline}: with the start on this node, {subject} about {elapsed}"
     if expected.is_job:

@@ -97,7 +97,7 @@ def test_the_pods_of_a_deployment_in_the_input_count_once(tmp_path, has_replica_
     assert list_rollouts(Server(1000), objects, tmp_path)[-1] == FITS
 
 
-def test_a_damaged_record_gives_no_verdict(tmp_path):
+def test_a_damaged_record_gives_no_result(tmp_path):
     _, raw = submit(Server(1000), [make_workload("web", 500)], tmp_path)
     raw["quotas-002.json"] = raw["quotas-002.json"][:-20]
     assert read_admissions(raw)["web-1"].remarks == []

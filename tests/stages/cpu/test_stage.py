@@ -23,7 +23,7 @@ from tests.captures_helper import (
     edit_records,
     nothing_shows_the_cell,
     observation_of,
-    outcomes,
+    verdicts,
 )
 
 STAGE = "cpu"
@@ -274,7 +274,7 @@ def test_a_decreasing_counter_makes_the_claims_unknown(version):
     raw = load(version)
     grow(EMP, add_usage("target-container", usec=-1_000_000))(raw)
 
-    assert set(outcomes(STAGE, version, raw).values()) == {"UNKNOWN"}
+    assert set(verdicts(STAGE, version, raw).values()) == {"UNKNOWN"}
 
 
 # --- collect ----------------------------------------------------------------------------------------------------------
@@ -303,19 +303,19 @@ def test_an_unknown_ratio_has_its_cause_in_one_sentence_and_one_note():
 
     judged = judge(cpu.STAGE, cell, raw, captures_helper.claims())
 
-    (verdict,) = judged.verdicts
+    (judgement,) = judged.judgements
     pattern = r"ratio was not measured: repetition \d of pod cpu-emp has no valid window, as other work .* cores"
-    assert re.fullmatch(pattern, verdict.reason)
+    assert re.fullmatch(pattern, judgement.reason)
     assert len(cpu.STAGE.notes(judged.observation, {})) == 1
     main_table, *_ = cpu.STAGE.tables(judged.observation, {})
     assert {entry.text for entry in main_table.entries if entry.column == "Received"} == {"unknown"}
 
 
-@pytest.mark.parametrize(("limit", "outcome"), [({}, "UNKNOWN"), ({"max_other_cores": 0.5}, "HELD")])
-def test_a_window_is_judged_by_the_limit_that_it_was_measured_with(limit, outcome):
+@pytest.mark.parametrize(("limit", "verdict"), [({}, "UNKNOWN"), ({"max_other_cores": 0.5}, "HELD")])
+def test_a_window_is_judged_by_the_limit_that_it_was_measured_with(limit, verdict):
     raw = load("v1.37.1")
     snapshots(EMP, busy_machine)(raw)
     for label in labels(raw, EMP):
         edit_json(raw, f"controller-{label}.json", lambda record: record.update(limit))
 
-    assert outcomes(STAGE, "v1.37.1", raw) == {"cpu-equal": outcome}
+    assert verdicts(STAGE, "v1.37.1", raw) == {"cpu-equal": verdict}

@@ -14,7 +14,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lab.claims.judge import judge
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.results.identity import revisions
 from lab.stages.common.contract import Options
 from lab.stages.common.quiet import WaitBudget
@@ -99,7 +99,7 @@ class Node:
     def judge(self, claim=EQUAL):
         result = judge(cpu.STAGE, cell_of(VERSION), self.raw, [claim])
         assert not result.problem
-        return result.verdicts[0]
+        return result.judgements[0]
 
     def list_notes(self):
         return cpu.STAGE.notes(cpu.STAGE.parse(self.raw), {})
@@ -165,21 +165,21 @@ def test_any_steal_time_gives_the_verdict_of_an_idle_machine_or_unknown(
                 replace(EQUAL, predict=f"{name} >= {threshold:.5f}", falsify=f"{name} < {0.9 * threshold:.5f}")
             )
 
-    expected, actual = (judge(cpu.STAGE, cell_of(VERSION), each.raw, tried).verdicts for each in (idle, node))
+    expected, actual = (judge(cpu.STAGE, cell_of(VERSION), each.raw, tried).judgements for each in (idle, node))
 
-    for claim, on_idle, verdict in zip(tried, expected, actual, strict=True):
-        assert on_idle.outcome is not Outcome.UNKNOWN
-        if verdict.outcome is Outcome.UNKNOWN:
-            assert "CPU steal time was" in verdict.reason
+    for claim, on_idle, judgement in zip(tried, expected, actual, strict=True):
+        assert on_idle.verdict is not Verdict.UNKNOWN
+        if judgement.verdict is Verdict.UNKNOWN:
+            assert "CPU steal time was" in judgement.reason
         else:
-            assert verdict.outcome is on_idle.outcome, claim.predict
+            assert judgement.verdict is on_idle.verdict, claim.predict
 
 
 def test_a_node_without_steal_time_repeats_nothing():
     node = Node().collect()
 
     assert (len(node.windows), node.lines, node.list_notes()) == (6, [], [])
-    assert node.judge(replace(EQUAL, predict="control == 0.6")).outcome is Outcome.HELD
+    assert node.judge(replace(EQUAL, predict="control == 0.6")).verdict is Verdict.HELD
 
 
 @pytest.mark.parametrize("cpus", [2, 4, 32])
@@ -187,8 +187,8 @@ def test_a_node_without_steal_time_repeats_nothing():
 def test_steady_steal_time_on_a_droplet_gives_a_result(cpus, last, claim):
     node = Node(steal=in_turn(0.15), cores=(0.6, last), cpus=cpus).collect()
 
-    verdict = node.judge(claim)
-    assert (verdict.outcome, verdict.warning, len(node.windows)) == (Outcome.HELD, "", 6)
+    judgement = node.judge(claim)
+    assert (judgement.verdict, judgement.warning, len(node.windows)) == (Verdict.HELD, "", 6)
     (note,) = node.list_notes()
     assert note.startswith("CPU steal time was 15%")
 
@@ -201,11 +201,11 @@ def test_lab_try_shows_the_steal_time_next_to_the_cores(capsys):
     assert "On v1.37.1, CPU steal time was 15%" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("least", "outcome"), [(0.4, Outcome.HELD), (0.55, Outcome.UNKNOWN), (0.7, Outcome.FALSIFIED)])
-def test_steady_steal_time_leaves_open_only_the_cores_that_it_may_have_taken(least, outcome):
+@pytest.mark.parametrize(("least", "verdict"), [(0.4, Verdict.HELD), (0.55, Verdict.UNKNOWN), (0.7, Verdict.FALSIFIED)])
+def test_steady_steal_time_leaves_open_only_the_cores_that_it_may_have_taken(least, verdict):
     claim = replace(EQUAL, predict=f"control > {least}", falsify=f"control <= {least}")
 
-    assert Node(steal=in_turn(0.15)).collect().judge(claim).outcome is outcome
+    assert Node(steal=in_turn(0.15)).collect().judge(claim).verdict is verdict
 
 
 @pytest.mark.parametrize("is_local", [True, False])
@@ -215,7 +215,7 @@ def test_the_cores_that_may_be_stolen_are_divided_by_the_cpus(is_local, cpus, li
         Node(steal=in_turn(steal), cpus=cpus, is_local=is_local).collect() for steal in (limit - 0.01, limit + 0.01)
     )
 
-    assert within.judge().outcome is not Outcome.UNKNOWN
+    assert within.judge().verdict is not Verdict.UNKNOWN
     assert "has no valid window, as CPU steal time was" in beyond.judge().reason
 
 
@@ -225,7 +225,7 @@ def test_the_first_invalid_window_is_reported_and_not_blamed_on_other_work(is_lo
 
     (line,) = node.lines
     assert line.startswith("repetition 1 of pod cpu-ctl is invalid, as CPU steal time was 50.0%")
-    assert node.judge().outcome is Outcome.HELD
+    assert node.judge().verdict is Verdict.HELD
 
 
 @pytest.mark.parametrize(("options", "pattern"), [(Options(), (0, 0.29, 0.29, 0)), (Options(quick=True), (0, 0.29, 0))])
@@ -254,18 +254,18 @@ def test_pods_whose_steal_time_stays_different_are_not_compared():
 
 
 @pytest.mark.parametrize(
-    ("pattern", "last", "claim", "outcome", "is_warned"),
+    ("pattern", "last", "claim", "verdict", "is_warned"),
     [
-        ((0, 0.39, 0.39, 0), 0.6, EQUAL, Outcome.FALSIFIED, True),
-        ((0, 0.12, 0.12, 0), 0.6, EQUAL, Outcome.HELD, True),
-        ((0, 0.04, 0.04, 0), 0.061, STARVED, Outcome.HELD, True),
-        ((0, 0.04, 0.04, 0), 0.6, EQUAL, Outcome.HELD, False),
+        ((0, 0.39, 0.39, 0), 0.6, EQUAL, Verdict.FALSIFIED, True),
+        ((0, 0.12, 0.12, 0), 0.6, EQUAL, Verdict.HELD, True),
+        ((0, 0.04, 0.04, 0), 0.061, STARVED, Verdict.HELD, True),
+        ((0, 0.04, 0.04, 0), 0.6, EQUAL, Verdict.HELD, False),
     ],
 )
-def test_an_attempt_of_an_earlier_release_keeps_its_verdict(pattern, last, claim, outcome, is_warned):
-    verdict = store_as_earlier_release(*pattern, cores=(0.6, last)).judge(claim)
+def test_an_attempt_of_an_earlier_release_keeps_its_verdict(pattern, last, claim, verdict, is_warned):
+    judgement = store_as_earlier_release(*pattern, cores=(0.6, last)).judge(claim)
 
-    assert (verdict.outcome, "CPU steal time" in verdict.warning) == (outcome, is_warned)
+    assert (judgement.verdict, "CPU steal time" in judgement.warning) == (verdict, is_warned)
 
 
 @pytest.mark.parametrize(("pattern", "names"), [((0,), []), ((0.15,), []), ((0, 0.08, 0.08, 0), ["steal"])])

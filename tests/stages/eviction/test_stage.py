@@ -23,8 +23,8 @@ from tests.captures_helper import (
     mutant_cases,
     nothing_shows_the_cell,
     observation_of,
-    outcomes,
     read_tables,
+    verdicts,
     versions,
     without,
 )
@@ -47,7 +47,7 @@ def test_every_claim_for_the_version_held(version):
     claim_ids = applicable(STAGE, version)
 
     assert set(claim_ids) == set(ALL)
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claim_ids, "HELD")
+    assert verdicts(STAGE, version, load(version, STAGE)) == dict.fromkeys(claim_ids, "HELD")
 
 
 def test_a_repetition_without_output_is_unknown():
@@ -56,7 +56,7 @@ def test_a_repetition_without_output_is_unknown():
 
     assert {text for key, text in read_tables(eviction, observation).items() if key != ("Repetitions",)} == {"unknown"}
     assert "repetition 1: not collected: kernel.log" in eviction.notes(observation, {})
-    assert set(outcomes(STAGE, VERSION, raw).values()) == {"UNKNOWN"}
+    assert set(verdicts(STAGE, VERSION, raw).values()) == {"UNKNOWN"}
 
 
 # --- several repetitions ----------------------------------------------------------------------------------------------
@@ -349,7 +349,7 @@ def test_pressure_on_another_resource_makes_the_order_unknown(version):
     raw = load(version, STAGE)
     edit_text(raw, LOG, 'resourceName="memory"', 'resourceName="ephemeral-storage"')
 
-    assert outcomes(STAGE, version, raw)[ORDER] == "UNKNOWN"
+    assert verdicts(STAGE, version, raw)[ORDER] == "UNKNOWN"
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -358,7 +358,7 @@ def test_a_failed_watcher_makes_a_claim_unknown(version):
     hog("release", put(watcher_status=9))(raw)
     hog("watch-end", lambda record: None)(raw)
 
-    assert set(outcomes(STAGE, version, raw).values()) & {"UNKNOWN"}
+    assert set(verdicts(STAGE, version, raw).values()) & {"UNKNOWN"}
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -412,7 +412,7 @@ PRIORITY_MUTANTS = [
 
 @pytest.mark.parametrize("version", versions(PRIORITY))
 def test_the_priority_claim_held(version):
-    assert outcomes(PRIORITY, version, load(version, PRIORITY)) == {"priority-between": "HELD"}
+    assert verdicts(PRIORITY, version, load(version, PRIORITY)) == {"priority-between": "HELD"}
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(PRIORITY, PRIORITY_MUTANTS))
@@ -422,4 +422,4 @@ def test_mutant_with_a_pod_of_lower_priority_is_noticed(version, mutant):
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_an_order_without_the_low_priority_pod_falsifies_the_claim(version):
-    assert outcomes(PRIORITY, version, load(version, STAGE)) == {"priority-between": "FALSIFIED"}
+    assert verdicts(PRIORITY, version, load(version, STAGE)) == {"priority-between": "FALSIFIED"}

@@ -128,8 +128,8 @@ def test_a_pre_install_hook_ends_before_the_other_pods_start():
     ],
 )
 def test_the_names_of_the_steps_stage_work(expression):
-    (verdict,) = decide(stage.STAGE, RAW, expression)
-    assert verdict.outcome == "HELD"
+    (judgement,) = decide(stage.STAGE, RAW, expression)
+    assert judgement.verdict == "HELD"
 
 
 @pytest.mark.parametrize(

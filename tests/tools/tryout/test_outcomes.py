@@ -16,7 +16,7 @@ from lab.tools.tryout.output import all_pods, answer, images
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, read_expectations
-from lab.workloads.watch.outcome import Cause, Outcome, Verdict, decide
+from lab.workloads.watch.outcome import Assessment, Cause, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -37,8 +37,8 @@ def judge(name, raw=None, **expected):
     return decide(read_pod(name, raw), replace(read_expectations(WORKLOADS[name]), **expected))
 
 
-def list_causes(outcome):
-    return [finding.cause for finding in (*outcome.findings, *outcome.reservations)]
+def list_causes(assessment):
+    return [indication.cause for indication in (*assessment.indications, *assessment.reservations)]
 
 
 def edit(name, fields):
@@ -66,31 +66,31 @@ def show(capsys, monkeypatch):
 
 
 def test_the_default_is_that_the_lab_cannot_tell():
-    assert (Outcome().verdict, Outcome().exit_code) == (Verdict.UNKNOWN, 3)
+    assert (Assessment().outcome, Assessment().exit_code) == (Outcome.UNKNOWN, 3)
 
 
 @pytest.mark.parametrize(
-    ("name", "verdict", "causes"),
+    ("name", "outcome", "causes"),
     [
-        ("wrong-port", Verdict.NOT_READY, [Cause.FAILING_PROBE]),
-        ("unused", Verdict.READY, [Cause.PROBE_NOT_SEEN]),
-        ("used", Verdict.READY, []),
-        ("late", Verdict.FAILED, [Cause.DEADLINE]),
-        ("migrate", Verdict.NOT_READY, [Cause.KEPT_RUNNING]),
-        ("preloaded", Verdict.FAILED, [Cause.OOM_KILL]),
-        ("database", Verdict.FAILED, [Cause.PROBE_KILL, Cause.JOB_COMPLETES]),
-        ("tools", Verdict.FAILED, [Cause.ERROR_EXIT, Cause.IGNORED_SUB_PATH]),
+        ("wrong-port", Outcome.NOT_READY, [Cause.FAILING_PROBE]),
+        ("unused", Outcome.READY, [Cause.PROBE_NOT_SEEN]),
+        ("used", Outcome.READY, []),
+        ("late", Outcome.FAILED, [Cause.DEADLINE]),
+        ("migrate", Outcome.NOT_READY, [Cause.KEPT_RUNNING]),
+        ("preloaded", Outcome.FAILED, [Cause.OOM_KILL]),
+        ("database", Outcome.FAILED, [Cause.PROBE_KILL, Cause.JOB_COMPLETES]),
+        ("tools", Outcome.FAILED, [Cause.ERROR_EXIT, Cause.IGNORED_SUB_PATH]),
     ],
 )
-def test_the_verdict_and_its_evidence(name, verdict, causes):
-    outcome = judge(name)
-    assert (outcome.verdict, list_causes(outcome)) == (verdict, causes)
+def test_the_outcome_and_its_evidence(name, outcome, causes):
+    assessment = judge(name)
+    assert (assessment.outcome, list_causes(assessment)) == (outcome, causes)
 
 
 @pytest.mark.parametrize("status", ["False", "Unknown"])
 def test_ready_containers_do_not_make_a_pod_ready(status):
     raw = edit("used", {"status.conditions": [{"type": "Ready", "status": status}]})
-    assert judge("used", raw).verdict is Verdict.UNKNOWN
+    assert judge("used", raw).outcome is Outcome.UNKNOWN
 
 
 def test_a_readiness_gate_is_named():
@@ -99,36 +99,36 @@ def test_a_readiness_gate_is_named():
 
 
 def test_a_job_that_only_runs_has_not_completed():
-    outcome = judge("used", is_job=True)
-    assert (outcome.exit_code, list_causes(outcome)) == (3, [Cause.UNFINISHED])
+    assessment = judge("used", is_job=True)
+    assert (assessment.exit_code, list_causes(assessment)) == (3, [Cause.UNFINISHED])
 
 
 @pytest.mark.parametrize(
-    ("deadline_s", "turns", "verdict"),
-    [(5, 1, Verdict.FAILED), (17, 1, Verdict.UNKNOWN), (120, 1, Verdict.COMPLETED), (120, 10, Verdict.UNKNOWN)],
+    ("deadline_s", "turns", "outcome"),
+    [(5, 1, Outcome.FAILED), (17, 1, Outcome.UNKNOWN), (120, 1, Outcome.COMPLETED), (120, 10, Outcome.UNKNOWN)],
 )
-def test_a_job_is_judged_by_its_deadline(deadline_s, turns, verdict):
-    assert judge("late", deadline_s=deadline_s, turns=turns).verdict is verdict
+def test_a_job_is_judged_by_its_deadline(deadline_s, turns, outcome):
+    assert judge("late", deadline_s=deadline_s, turns=turns).outcome is outcome
 
 
 def test_a_container_that_always_restarts_has_not_completed():
     raw = edit("late", {"spec.restartPolicy": "Always", "status.phase": "Running"})
-    outcome = decide(read_pod("late", raw), Expectations())
-    assert (outcome.exit_code, list_causes(outcome)) == (1, [Cause.COMING_RESTART])
+    assessment = decide(read_pod("late", raw), Expectations())
+    assert (assessment.exit_code, list_causes(assessment)) == (1, [Cause.COMING_RESTART])
 
 
 @pytest.mark.parametrize("name", ["wrong-port", "late"])
 def test_a_starved_node_is_not_blamed_on_a_probe_or_a_deadline(name):
     raw = starve(RAW, json.loads(RAW["controller-1.json"])["snapshots"][0]["wall"], lambda time_s: True)
-    assert judge(name, raw).verdict is Verdict.UNKNOWN
+    assert judge(name, raw).outcome is Outcome.UNKNOWN
 
 
 def test_a_container_that_got_its_stop_signal_is_not_ready_although_the_event_was_dropped():
     pod = read_pod("used")
     container = pod.containers["httpd"]
     signal = Event(kind=Kind.SIGNALLED, time_s=pod.end_s, pod="", uid="", container_id=container.status.id)
-    outcome = decide(replace(pod, containers={**pod.containers, "httpd": replace(container, events=[signal])}))
-    assert (outcome.exit_code, list_causes(outcome)) == (1, [Cause.BEING_KILLED])
+    assessment = decide(replace(pod, containers={**pod.containers, "httpd": replace(container, events=[signal])}))
+    assert (assessment.exit_code, list_causes(assessment)) == (1, [Cause.BEING_KILLED])
 
 
 @pytest.mark.parametrize(("deadline_s", "cause"), [(5, Cause.DEADLINE), (None, Cause.JOB_COMPLETES)])
@@ -165,7 +165,7 @@ def test_fields_that_could_change_the_outcome_are_named(fields, unapplied):
 
 
 def test_an_oom_kill_names_the_pods_limit_and_the_volume(show):
-    assert judge("preloaded").findings[0].limit is Limit.POD
+    assert judge("preloaded").indications[0].limit is Limit.POD
     text = " ".join(show("preloaded")[1].split())
     assert "was OOM-killed at the pod's limit" in text
     assert "Memory-backed volume files held 60 MiB" in text
@@ -225,7 +225,7 @@ def test_a_failing_probe_is_no_survival_beside_a_failed_container():
     pod = read_pod("wrong-port")
     both = replace(pod, containers={"other": read_pod("tools").containers["app"], **pod.containers})
     trial = read_trial(replace(WATCH, pods={name: both}), Target(name, "app"), has_pod_limit=False)
-    assert not trial.outcome.is_survival
+    assert not trial.assessment.is_survival
 
 
 def test_a_peak_is_never_below_a_sample():

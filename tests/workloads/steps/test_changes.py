@@ -44,8 +44,8 @@ def build_raw(first=(), second=(), gaps=()):
 
 
 def judge(raw, expression):
-    [verdict] = decide(STAGE, raw, expression)
-    return verdict.outcome.value
+    [judgement] = decide(STAGE, raw, expression)
+    return judgement.verdict.value
 
 
 FLICKER = [(1500, True), (1501, False)]
@@ -105,22 +105,26 @@ def test_after_a_gap_only_what_was_seen_decides(expression, unseen, seen):
 def test_a_gap_is_explained_and_not_exported_as_none():
     raw = build_raw(gaps=["expired"])
     results = STAGE.parse(raw)
-    [verdict] = decide(STAGE, raw, "steps.restart.became_ready == []")
+    [judgement] = decide(STAGE, raw, "steps.restart.became_ready == []")
     [value] = [value for value in STAGE.values(results) if value.quantity == "restart: became_ready"]
 
-    assert "had a gap" in verdict.reason
+    assert "had a gap" in judgement.reason
     assert value.value is None
     assert [note.partition(":")[0] for note in STAGE.notes(results, {}) if "had a gap" in note] == ["restart"]
 
 
 def test_an_attempt_with_only_snapshots_keeps_its_verdict_with_a_warning():
     claims = history.read(FOLDER / "CLAIM.md")
-    verdicts = {verdict.claim: verdict for verdict in read(ATTEMPT, claims).verdicts}
-    damaged = {verdict.claim: verdict for verdict in read(replace(ATTEMPT, extra={"revision": 8}), claims).verdicts}
+    judgements = {judgement.claim: judgement for judgement in read(ATTEMPT, claims).judgements}
+    damaged = {
+        judgement.claim: judgement for judgement in read(replace(ATTEMPT, extra={"revision": 8}), claims).judgements
+    }
 
-    assert verdicts["never-ready"].outcome.value == "HELD"
-    assert [claim for claim, verdict in verdicts.items() if "end of each step" in verdict.warning] == ["never-ready"]
-    assert damaged["never-ready"].outcome.value == "UNKNOWN"
+    assert judgements["never-ready"].verdict.value == "HELD"
+    assert [claim for claim, judgement in judgements.items() if "end of each step" in judgement.warning] == [
+        "never-ready"
+    ]
+    assert damaged["never-ready"].verdict.value == "UNKNOWN"
 
 
 @pytest.mark.parametrize(("name", "is_apart"), [("kubelet-restart", True), ("upgrade", False)])

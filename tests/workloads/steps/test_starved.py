@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.workloads.steps import stage
 from tests.load_helper import starve
 from tests.raw_helper import decide, edit_pod, read_raw
@@ -23,10 +23,10 @@ STARVED = starve(RAW, START_S)
     ],
 )
 def test_a_slow_shutdown_or_step_is_unknown(expression):
-    assert decide(stage.STAGE, starve(RAW, START_S, lambda time_s: False), expression)[0].outcome is Outcome.HELD
-    (verdict,) = decide(stage.STAGE, STARVED, expression)
-    assert verdict.outcome is Outcome.UNKNOWN
-    assert "the node was starved" in verdict.reason
+    assert decide(stage.STAGE, starve(RAW, START_S, lambda time_s: False), expression)[0].verdict is Verdict.HELD
+    (judgement,) = decide(stage.STAGE, STARVED, expression)
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert "the node was starved" in judgement.reason
 
 
 def test_evictions_preemptions_and_a_programs_own_exit_stand():
@@ -34,7 +34,7 @@ def test_evictions_preemptions_and_a_programs_own_exit_stand():
         "steps.scratch.evicted == ['scratch'] and steps.urgent.preempted == ['batch'] "
         "and steps.loop.pods.batch.ready and steps.loop.pods.batch.restarts == 0"
     )
-    assert decide(stage.STAGE, STARVED, expression)[0].outcome is Outcome.HELD
+    assert decide(stage.STAGE, STARVED, expression)[0].verdict is Verdict.HELD
 
 
 def test_a_container_that_is_not_ready_may_only_be_late():
@@ -42,8 +42,8 @@ def test_a_container_that_is_not_ready_may_only_be_late():
     edit_pod(raw, "2-pods.json", "batch", {"status.containerStatuses.0.ready": False})
     expression = "not steps.loop.pods.batch.containers.app.ready"
 
-    assert decide(stage.STAGE, raw, expression)[0].outcome is Outcome.HELD
-    assert decide(stage.STAGE, starve(raw, START_S), expression)[0].outcome is Outcome.UNKNOWN
+    assert decide(stage.STAGE, raw, expression)[0].verdict is Verdict.HELD
+    assert decide(stage.STAGE, starve(raw, START_S), expression)[0].verdict is Verdict.UNKNOWN
 
 
 def test_a_pod_that_is_only_late_does_not_hang():
@@ -51,5 +51,5 @@ def test_a_pod_that_is_only_late_does_not_hang():
     edit_pod(raw, "2-pods.json", "batch", {"status.containerStatuses.0.ready": False})
     expression = "'not ready' in steps.loop.hangs"
 
-    assert decide(stage.STAGE, raw, expression)[0].outcome is Outcome.HELD
-    assert decide(stage.STAGE, starve(raw, START_S), expression)[0].outcome is Outcome.UNKNOWN
+    assert decide(stage.STAGE, raw, expression)[0].verdict is Verdict.HELD
+    assert decide(stage.STAGE, starve(raw, START_S), expression)[0].verdict is Verdict.UNKNOWN

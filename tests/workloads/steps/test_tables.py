@@ -55,8 +55,8 @@ def test_a_value_that_never_changes_has_a_row_only_if_a_claim_names_it():
 
 
 def test_a_list_of_victims_is_a_condition():
-    verdicts = decide(STAGE, RESIZE, "steps['out of memory'].killed", "steps.pods.killed")
-    assert [verdict.outcome for verdict in verdicts] == ["HELD", "FALSIFIED"]
+    judgements = decide(STAGE, RESIZE, "steps['out of memory'].killed", "steps.pods.killed")
+    assert [judgement.verdict for judgement in judgements] == ["HELD", "FALSIFIED"]
 
 
 def test_the_names_of_the_watch_stage_work():
@@ -66,4 +66,4 @@ def test_the_names_of_the_watch_stage_work():
         f"{pod}.containers.main.oom_kills == 2 and {pod}.containers.main.reason == 'OOMKilled'",
         "steps.pods.pods.guaranteed.containers.main.reason == 'Running'",
     )
-    assert [verdict.outcome for verdict in decide(STAGE, RESIZE, *expressions)] == ["HELD"] * 3
+    assert [judgement.verdict for judgement in decide(STAGE, RESIZE, *expressions)] == ["HELD"] * 3

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.results.store import Store
 from lab.workloads.steps import stage, waits
 from lab.workloads.steps.snapshot import Journal
@@ -36,14 +36,16 @@ TRUE = [
 
 
 def test_claims_read_the_timeline():
-    assert [verdict.reason for verdict in decide(stage.STAGE, RAW, *TRUE) if verdict.outcome is not Outcome.HELD] == []
+    assert [
+        judgement.reason for judgement in decide(stage.STAGE, RAW, *TRUE) if judgement.verdict is not Verdict.HELD
+    ] == []
 
 
 @pytest.mark.parametrize(
     "expression", ["steps.loop.pods.batch.shutdown_s >= 0", "steps.loop.pods.batch.containers.app.exit_code >= 0"]
 )
 def test_a_pod_that_has_not_ended_has_no_shutdown_time_or_exit_code(expression):
-    assert decide(stage.STAGE, RAW, expression)[0].outcome is Outcome.UNKNOWN
+    assert decide(stage.STAGE, RAW, expression)[0].verdict is Verdict.UNKNOWN
 
 
 def test_the_report_has_the_events_and_the_kubelets_messages():
@@ -62,7 +64,7 @@ def test_the_report_has_the_events_and_the_kubelets_messages():
 def test_missing_output_never_falsifies_a_true_claim(suffixes):
     raw = {name: text for name, text in RAW.items() if not name.endswith(tuple(suffixes))}
     # Without the exits in the log, the end of an evicted pod is the eviction manager's later line.
-    assert {verdict.outcome for verdict in decide(stage.STAGE, raw, *TRUE[1:])} <= {Outcome.HELD, Outcome.UNKNOWN}
+    assert {judgement.verdict for judgement in decide(stage.STAGE, raw, *TRUE[1:])} <= {Verdict.HELD, Verdict.UNKNOWN}
 
 
 def test_an_attempt_without_events_has_no_duration_and_no_preemptions():
@@ -111,4 +113,4 @@ def test_a_verdict_warns_if_the_lab_replaced_the_restart_policy():
         stage.STAGE, RAW, "steps.scratch.pods.scratch.restarts >= 0", "steps.loop.pods.loop.restarts >= 0"
     )
     assert re.match("warning: .*scratch restartPolicy: Never", replaced.reason)
-    assert (replaced.outcome, explicit.warning) == (Outcome.HELD, "")
+    assert (replaced.verdict, explicit.warning) == (Verdict.HELD, "")

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.observe.starvation import LOAD_FILE
 from lab.workloads.watch import stage
 from lab.workloads.watch.outcome import decide as decide_outcome
@@ -75,6 +75,6 @@ def test_a_probe_kill_after_the_last_sample_is_not_blamed():
     assert stage.describe_outcome(pods["probe-5"]).endswith("because the node may have been starved")
     assert not any("starved node" in remark for remark in stage.list_remarks(pods["probe-5"]))
     assert decide_outcome(pods["oom-4"]).exit_code == 1
-    (verdict,) = decide(stage.STAGE, cut, "pods['probe-5'].restarts > 0")
-    assert verdict.outcome is Outcome.UNKNOWN
-    assert "no load samples" in verdict.reason
+    (judgement,) = decide(stage.STAGE, cut, "pods['probe-5'].restarts > 0")
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert "no load samples" in judgement.reason

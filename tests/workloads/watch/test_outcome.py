@@ -10,7 +10,7 @@ from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admission import Admission
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, Peers
-from lab.workloads.watch.outcome import Cause, Verdict, decide
+from lab.workloads.watch.outcome import Cause, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.load_helper import starve
 from tests.raw_helper import edit_pod, read_raw
@@ -31,13 +31,13 @@ def read_pod(raw, prefix, fields=None):
 
 
 def list_causes(pod, expected):
-    outcome = decide(pod, expected)
-    return [finding.cause for finding in (*outcome.findings, *outcome.reservations)]
+    assessment = decide(pod, expected)
+    return [indication.cause for indication in (*assessment.indications, *assessment.reservations)]
 
 
 def answer(pod, expected):
-    outcome = decide(pod, expected)
-    return outcome.exit_code, describe_outcome(pod, outcome)
+    assessment = decide(pod, expected)
+    return assessment.exit_code, describe_outcome(pod, assessment)
 
 
 def test_a_deadline_in_doubt_outranks_a_job_that_has_not_completed():
@@ -57,7 +57,7 @@ def test_a_pod_with_a_sidecar_completes_only_with_all_its_containers():
     finished = {name: container for name, container in pod.containers.items() if container.has_succeeded}
     sidecar = {"sidecar": replace(running, kind=SIDECAR)}
 
-    assert decide(replace(pod, containers=sidecar | finished), JOB).verdict is Verdict.COMPLETED
+    assert decide(replace(pod, containers=sidecar | finished), JOB).outcome is Outcome.COMPLETED
     assert list_causes(replace(pod, containers=sidecar | pod.containers), JOB) == [Cause.KEPT_RUNNING]
 
 
@@ -74,21 +74,21 @@ def test_the_line_says_how_many_pods_ran(pods, peers, text):
 
 
 @pytest.mark.parametrize(
-    ("name", "peers", "verdict"),
+    ("name", "peers", "outcome"),
     [
-        ("never-ready", Peers.NAMED, Verdict.UNKNOWN),
-        ("never-ready", Peers.DISCOVERED, Verdict.UNKNOWN),
-        ("never-ready", Peers.ORDERED, Verdict.NOT_READY),
-        ("never-ready", Peers.NONE, Verdict.NOT_READY),
-        ("crash-loop", Peers.NAMED, Verdict.UNKNOWN),
-        ("oom", Peers.NAMED, Verdict.FAILED),
+        ("never-ready", Peers.NAMED, Outcome.UNKNOWN),
+        ("never-ready", Peers.DISCOVERED, Outcome.UNKNOWN),
+        ("never-ready", Peers.ORDERED, Outcome.NOT_READY),
+        ("never-ready", Peers.NONE, Outcome.NOT_READY),
+        ("crash-loop", Peers.NAMED, Outcome.UNKNOWN),
+        ("oom", Peers.NAMED, Outcome.FAILED),
     ],
 )
-def test_a_pod_that_may_need_its_peers_is_not_blamed(name, peers, verdict):
+def test_a_pod_that_may_need_its_peers_is_not_blamed(name, peers, outcome):
     pod = read_pod(WATCH, name)
-    outcome = decide(pod, Expectations(pods=3, peers=peers))
-    assert outcome.verdict is verdict
-    assert describe_outcome(pod, outcome).count("1 of 3 pods ran") == 1
+    assessment = decide(pod, Expectations(pods=3, peers=peers))
+    assert assessment.outcome is outcome
+    assert describe_outcome(pod, assessment).count("1 of 3 pods ran") == 1
 
 
 def test_a_rollout_that_a_quota_stops_is_not_ready():
@@ -100,7 +100,7 @@ def test_a_quota_does_not_hide_a_failure_or_stop_a_job():
     killed = replace(read_pod(WATCH, "oom"), admission=OVER_QUOTA)
     completed = replace(read_pod(OUTCOMES, "late"), admission=OVER_QUOTA)
     assert list_causes(killed, Expectations(pods=3)) == [Cause.OOM_KILL, Cause.OVER_QUOTA]
-    assert decide(completed, replace(JOB, pods=3)).verdict is Verdict.COMPLETED
+    assert decide(completed, replace(JOB, pods=3)).outcome is Outcome.COMPLETED
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def read_unprobed(**settings):
 def test_a_probe_that_has_not_failed_is_not_blamed(settings, text):
     pod = read_unprobed(**settings)
     assert answer(pod, Expectations()) == (3, f"cannot tell: the readiness probe of container app {text}")
-    assert decide(pod).findings[0].needed_s > 600
+    assert decide(pod).indications[0].needed_s > 600
 
 
 def test_a_late_first_probe_does_not_miss_a_deadline():
@@ -150,7 +150,7 @@ def test_a_job_on_a_starved_node_has_not_completed():
 
 def test_a_job_may_complete_before_its_failing_probe_kills_it():
     pod = read_pod(OUTCOMES, "wrong-port")
-    assert decide(pod, JOB).verdict is Verdict.UNKNOWN
+    assert decide(pod, JOB).outcome is Outcome.UNKNOWN
     assert list_causes(pod, JOB) == [Cause.UNFINISHED, Cause.FAILING_PROBE]
 
 
@@ -191,5 +191,5 @@ def test_a_combined_failure_blames_only_the_sole_container_with_that_probe(probe
         "message": "(combined from similar events): Liveness probe failed: no",
     }
     events["items"].append(failure)
-    (finding,) = decide(read_pod(OUTCOMES | {"events-1.json": json.dumps(events)}, "used", fields)).findings
-    assert (finding.cause, finding.container) == (cause, names[probed[0]])
+    (indication,) = decide(read_pod(OUTCOMES | {"events-1.json": json.dumps(events)}, "used", fields)).indications
+    assert (indication.cause, indication.container) == (cause, names[probed[0]])

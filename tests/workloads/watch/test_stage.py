@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.core.partial_text import CUT, Gap
 from lab.workloads.watch import stage
 from lab.workloads.watch.outcome import decide as decide_outcome
@@ -277,21 +277,21 @@ def test_the_outcome_of_a_damaged_copy(name, change, pattern, code):
 
 
 def test_true_claims_hold():
-    for verdict in decide(stage.STAGE, RAW, *TRUE):
-        assert verdict.outcome is Outcome.HELD, verdict.reason
+    for judgement in decide(stage.STAGE, RAW, *TRUE):
+        assert judgement.verdict is Verdict.HELD, judgement.reason
 
 
 @pytest.mark.parametrize("pod", ["init-hangs-10", "non-root-13", "rejected-15"])
 def test_a_container_that_never_started_does_not_satisfy_a_claim(pod):
     expressions = [f"pods['{pod}'].containers.app.{key} == 0" for key in ("restarts", "oom_kills", "exit_code")]
-    assert {verdict.outcome for verdict in decide(stage.STAGE, RAW, *expressions)} == {Outcome.UNKNOWN}
+    assert {judgement.verdict for judgement in decide(stage.STAGE, RAW, *expressions)} == {Verdict.UNKNOWN}
 
 
 @pytest.mark.parametrize("change", [without, emptied, cut])
 @pytest.mark.parametrize("file", ["plan.json", "pods-1.json", "events-1.json", "controller-1.json", "watch-1.jsonl"])
 def test_a_missing_empty_or_truncated_file_makes_claims_unknown(file, change):
-    verdicts = decide(stage.STAGE, damage(RAW, change(file)), *TRUE)
-    assert {verdict.outcome for verdict in verdicts} == {Outcome.UNKNOWN}
+    judgements = decide(stage.STAGE, damage(RAW, change(file)), *TRUE)
+    assert {judgement.verdict for judgement in judgements} == {Verdict.UNKNOWN}
 
 
 @pytest.mark.parametrize(
@@ -311,7 +311,7 @@ def test_a_missing_empty_or_truncated_file_makes_claims_unknown(file, change):
     ],
 )
 def test_an_absent_field_makes_its_claim_unknown(index, change):
-    assert decide(stage.STAGE, damage(RAW, change), TRUE[index])[0].outcome is Outcome.UNKNOWN
+    assert decide(stage.STAGE, damage(RAW, change), TRUE[index])[0].verdict is Verdict.UNKNOWN
 
 
 # Repetitions next to a neighbour. The pod `plain` ran in windows 1, 4 and 5.

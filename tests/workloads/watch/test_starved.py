@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.core.model import Outcome
+from lab.core.model import Verdict
 from lab.observe.memory import Thrashing
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
@@ -74,10 +74,10 @@ def test_a_probe_that_still_kills_after_the_disturbance_is_named():
     ],
 )
 def test_a_claim_about_what_the_node_may_have_decided_is_unknown(expression):
-    assert decide(stage.STAGE, WATCH, expression)[0].outcome is Outcome.HELD
-    (verdict,) = decide(stage.STAGE, starve_watch(WATCH), expression)
-    assert verdict.outcome is Outcome.UNKNOWN
-    assert "is not known, because the node was starved" in verdict.reason
+    assert decide(stage.STAGE, WATCH, expression)[0].verdict is Verdict.HELD
+    (judgement,) = decide(stage.STAGE, starve_watch(WATCH), expression)
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert "is not known, because the node was starved" in judgement.reason
 
 
 def test_claims_about_classes_memory_and_oom_kills_stand():
@@ -85,7 +85,7 @@ def test_claims_about_classes_memory_and_oom_kills_stand():
         "pods['probe-5'].qos != '' and pods['oom-4'].containers.app.oom_kills == 2 and pods['oom-4'].peak_mib == 32 "
         "and pods['oom-4'].containers.app.reason == 'OOMKilled' and pods['ready-1'].ready"
     )
-    assert decide(stage.STAGE, starve_watch(WATCH), expression)[0].outcome is Outcome.HELD
+    assert decide(stage.STAGE, starve_watch(WATCH), expression)[0].verdict is Verdict.HELD
 
 
 def test_a_value_in_doubt_is_not_exported():
@@ -164,7 +164,7 @@ def test_a_starved_start_is_not_blamed_although_the_node_recovered():
 
 def test_the_own_exit_of_a_container_that_is_late_stands():
     expression = "pods['restarted-2'].containers.app.exit_code == 0"
-    assert decide(stage.STAGE, starve_watch(make_unready("restarted-2")), expression)[0].outcome is Outcome.HELD
+    assert decide(stage.STAGE, starve_watch(make_unready("restarted-2")), expression)[0].verdict is Verdict.HELD
 
 
 @pytest.mark.parametrize(
@@ -195,8 +195,8 @@ def test_a_container_that_a_starved_runtime_had_no_time_to_start_is_late(error, 
     edit_pod(raw, "pods-1.json", "ready-1", {"status.containerStatuses.0.state": {"terminated": ended}})
 
     assert read_outcome(starve_watch(raw), "ready-1")[1] == exit_code
-    (verdict,) = decide(stage.STAGE, starve_watch(raw), "pods['ready-1'].containers.app.exit_code == 128")
-    assert (verdict.outcome is Outcome.UNKNOWN) == (exit_code == 3)
+    (judgement,) = decide(stage.STAGE, starve_watch(raw), "pods['ready-1'].containers.app.exit_code == 128")
+    assert (judgement.verdict is Verdict.UNKNOWN) == (exit_code == 3)
 
 
 def test_a_shortage_of_memory_is_named_although_the_node_was_starved():

@@ -58,9 +58,9 @@ def describe_found(search: Search, target: Target, expected: Expectations) -> tu
 def _describe_reservations(search: Search, target: Target, expected: Expectations) -> list[str]:
     """A container can survive its limit in a pod whose controller is not satisfied."""
     pod = _find_last_survived(search, target).pods[target.pod]
-    outcome = decide(pod, expected)
-    if outcome.reservations or any(finding.cause in _NOT_ABOUT_MEMORY for finding in outcome.findings):
-        return [f"The outcome of its pod: {describe_outcome(pod, outcome)}."]
+    assessment = decide(pod, expected)
+    if assessment.reservations or any(item.cause in _NOT_ABOUT_MEMORY for item in assessment.indications):
+        return [f"The outcome of its pod: {describe_outcome(pod, assessment)}."]
     return []
 
 

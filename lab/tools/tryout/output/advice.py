@@ -1,6 +1,6 @@
 """The lines of `lab try --real-images` about one workload: its outcome, and what to do about it.
 
-Advice needs evidence for its cause. A finding without any gets none, and the log of the failed instance follows it.
+Advice needs evidence for its cause. An indication without any gets none, and the log of the failed instance follows it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Cause, Finding, Outcome, Verdict, decide
+from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 
 DURATION_STEP_S = 10
@@ -43,14 +43,16 @@ class Answer:
 
     watch: Round
     name: str
-    outcome: Outcome
+    assessment: Assessment
     doubts: Sequence[str]
 
     @classmethod
     def from_round(cls, watch: Round, name: str, expected: Expectations) -> Answer:
         """Judge a pod."""
-        outcome = decide(watch.pods[name], expected)
-        return cls(watch=watch, name=name, outcome=outcome, doubts=list(_iter_memory_doubts(watch, name, outcome)))
+        assessment = decide(watch.pods[name], expected)
+        return cls(
+            watch=watch, name=name, assessment=assessment, doubts=list(_iter_memory_doubts(watch, name, assessment))
+        )
 
     @property
     def pod(self) -> WatchedPod:
@@ -59,23 +61,23 @@ class Answer:
 
     @property
     def is_qualified(self) -> bool:
-        """Whether there is more to say than its verdict."""
-        remarks = (self.outcome.reservations, self.doubts, shutdown.list_problems(self.pod), self.pod.starvation)
+        """Whether there is more to say than its outcome."""
+        remarks = (self.assessment.reservations, self.doubts, shutdown.list_problems(self.pod), self.pod.starvation)
         return any(remarks) or bool(list_low_requests(self.watch, self.name))
 
 
 def choose_style(answers: Sequence[Answer]) -> str:
     """Return the colour of a workload's line, given its answer on each version."""
-    if any(answer.outcome.verdict < Verdict.UNKNOWN for answer in answers):
+    if any(answer.assessment.outcome < Outcome.UNKNOWN for answer in answers):
         return "bold red"
-    is_clear = all(answer.outcome.is_good and not answer.is_qualified for answer in answers)
+    is_clear = all(answer.assessment.is_good and not answer.is_qualified for answer in answers)
     return "green" if is_clear else "yellow"
 
 
-def rank(answers: Sequence[Answer]) -> tuple[Verdict, bool]:
+def rank(answers: Sequence[Answer]) -> tuple[Outcome, bool]:
     """Return a sort key that puts bad news first, and otherwise keeps the order of the input."""
-    verdict = min(Verdict.READY, *(answer.outcome.verdict for answer in answers))
-    return verdict, not any(answer.is_qualified for answer in answers)
+    outcome = min(Outcome.READY, *(answer.assessment.outcome for answer in answers))
+    return outcome, not any(answer.is_qualified for answer in answers)
 
 
 def describe(title: str, answers: Mapping[str, Answer]) -> str:
@@ -110,24 +112,24 @@ def _join_versions(texts: Mapping[str, str]) -> str:
 
 
 def _describe_answer(answer: Answer) -> str:
-    outcome = answer.outcome
-    text = describe_outcome(answer.pod, outcome).rstrip(". ")
-    if outcome.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):
+    assessment = answer.assessment
+    text = describe_outcome(answer.pod, assessment).rstrip(". ")
+    if assessment.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):
         text += ", but it started before all other pods were ready"
     if not answer.doubts:
         return text
-    joint = "but" if outcome.is_plain else "and"
+    joint = "but" if assessment.is_plain else "and"
     return f"{text}, {joint} {'; '.join(answer.doubts)}"
 
 
-def _iter_memory_doubts(watch: Round, pod: str, outcome: Outcome) -> Iterator[str]:
+def _iter_memory_doubts(watch: Round, pod: str, assessment: Assessment) -> Iterator[str]:
     for name in _list_thrashing(watch, pod):
         thrashing = watch.find_thrashing(pod, name)
         assert thrashing is not None
         yield f"container {name} is short of memory: it {thrashing.describe()}"
     for name, growth in watch.find_growth(pod).items():
         yield f"the memory of container {name} is still rising: {growth.describe()}"
-    if outcome.verdict is Verdict.READY and watch.list_undersampled(pod):
+    if assessment.outcome is Outcome.READY and watch.list_undersampled(pod):
         yield "the watch was too short to tell whether its memory is still rising"
 
 
@@ -149,21 +151,23 @@ def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
 
 
 def _iter_advice(answer: Answer) -> Iterator[str]:
-    findings = (*answer.outcome.findings, *answer.outcome.reservations)
-    for finding in findings:
-        if finding.starvation:
+    indications = (*answer.assessment.indications, *answer.assessment.reservations)
+    for indication in indications:
+        if indication.starvation:
             # One note has the figures and the advice for all workloads.
             continue
-        if finding.cause is Cause.OOM_KILL:
-            yield from _iter_oom_advice(answer, finding)
-        elif finding.cause is Cause.ENDED_BY_KUBELET:
+        if indication.cause is Cause.OOM_KILL:
+            yield from _iter_oom_advice(answer, indication)
+        elif indication.cause is Cause.ENDED_BY_KUBELET:
             # The exit codes of its containers only follow from that.
             return
-        elif finding.cause in (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART):
-            yield from _iter_exit_advice(answer.pod, answer.pod.containers[finding.container])
-        elif finding.cause in _REMEDIES:
-            yield _REMEDIES[finding.cause]
-    if needed_s := max((finding.needed_s or 0 for finding in findings if not finding.starvation), default=0):
+        elif indication.cause in (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART):
+            yield from _iter_exit_advice(answer.pod, answer.pod.containers[indication.container])
+        elif indication.cause in _REMEDIES:
+            yield _REMEDIES[indication.cause]
+    if needed_s := max(
+        (indication.needed_s or 0 for indication in indications if not indication.starvation), default=0
+    ):
         steps = math.floor(max(needed_s, answer.watch.duration_s) / DURATION_STEP_S) + 1
         yield f"--duration {steps * DURATION_STEP_S} decides that."
     if _list_thrashing(answer.watch, answer.name):
@@ -172,7 +176,7 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
         yield "Use a longer --duration, or --find-limit."
 
 
-def _iter_oom_advice(answer: Answer, kill: Finding) -> Iterator[str]:
+def _iter_oom_advice(answer: Answer, kill: Indication) -> Iterator[str]:
     yield from _describe_volumes(answer, kill)
     if answer.pod.jvm_kills:
         yield f"That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
@@ -182,7 +186,7 @@ def _iter_oom_advice(answer: Answer, kill: Finding) -> Iterator[str]:
         yield "Add --find-limit to test higher limits."
 
 
-def _describe_volumes(answer: Answer, kill: Finding) -> list[str]:
+def _describe_volumes(answer: Answer, kill: Indication) -> list[str]:
     """Say what the memory-backed volumes held that can count against a limit. The samples miss their last second."""
     volumes = answer.watch.measure_volumes(answer.name)
     usage = answer.pod.usage

@@ -33,8 +33,8 @@ def show(workloads: Sequence[Workload], rounds: Sequence[Round]) -> None:
 
 
 def _needs_all_pods(workload: Workload, watch: Round) -> bool:
-    outcome = decide(watch.pods[make_pod_name(workload)], read_expectations(workload))
-    return any(finding.cause in _CAUSES for finding in (*outcome.findings, *outcome.reservations))
+    assessment = decide(watch.pods[make_pod_name(workload)], read_expectations(workload))
+    return any(indication.cause in _CAUSES for indication in (*assessment.indications, *assessment.reservations))
 
 
 def _name_file(workload: Workload) -> str:

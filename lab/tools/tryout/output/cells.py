@@ -14,7 +14,7 @@ from lab.tools.tryout.output import shutdown
 from lab.tools.tryout.rounds import Round
 from lab.workloads.watch import stage
 from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Cause, Outcome, Verdict
+from lab.workloads.watch.outcome import Assessment, Cause, Outcome
 from lab.workloads.watch.shutdown import Shutdown
 from lab.workloads.watch.wording import format_memory
 
@@ -68,11 +68,11 @@ def differ(cells: Sequence[Measurement]) -> bool:
     return bool(values) and max(values) - min(values) > max(NOISE, max(values) / 5)
 
 
-def build_row(watch: Round, pod_name: str, name: str, outcome: Outcome) -> list[Measurement]:
+def build_row(watch: Round, pod_name: str, name: str, assessment: Assessment) -> list[Measurement]:
     """Return a container's outcome, time to ready, memory, CPU, restarts and shutdown."""
     pod = watch.pods[pod_name]
     container = pod.containers[name]
-    label = Measurement.from_text(_choose_label(pod, name, outcome))
+    label = Measurement.from_text(_choose_label(pod, name, assessment))
     if not container.was_created:
         return [label, *[Measurement()] * 5]
     ready = _measure_readiness(pod) if container.kind == REGULAR_CONTAINER else Measurement()
@@ -88,17 +88,17 @@ def build_row(watch: Round, pod_name: str, name: str, outcome: Outcome) -> list[
     ]
 
 
-def _choose_label(pod: WatchedPod, name: str, outcome: Outcome) -> str:
+def _choose_label(pod: WatchedPod, name: str, assessment: Assessment) -> str:
     container = pod.containers[name]
-    for finding in outcome.findings:
-        if finding.container == name:
-            return _LABELS[finding.cause]
+    for indication in assessment.indications:
+        if indication.container == name:
+            return _LABELS[indication.cause]
     if name == pod.in_hook:
         return "in its hook"
     if not container.was_created:
         return "not started"
     if container.is_running:
-        return "ready" if outcome.verdict is Verdict.READY else "running"
+        return "ready" if assessment.outcome is Outcome.READY else "running"
     was_stopped = container.kind not in (INIT, REGULAR_CONTAINER) or (pod.status and pod.status.reason)
     if was_stopped:
         return "stopped"

@@ -27,7 +27,7 @@ from lab.tools.tryout.rounds import Round, parse_round
 from lab.tools.why.terminal import list_caveats
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Cause, Finding, Verdict
+from lab.workloads.watch.outcome import Cause, Indication, Outcome
 
 SCREEN_ROWS = 40
 LEAST_LOG_ROWS = 4
@@ -55,7 +55,7 @@ class Section:
     @property
     def is_brief(self) -> bool:
         """Whether there is nothing to say but that it is ready or has completed."""
-        is_plain = all(answer.outcome.is_good and not answer.is_qualified for answer in self.answers.values())
+        is_plain = all(answer.assessment.is_good and not answer.is_qualified for answer in self.answers.values())
         return is_plain and not self.remarks and not console.is_verbose()
 
 
@@ -84,7 +84,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     _show_lines(notes)
     all_pods.show(workloads, list(rounds.values()))
     answers = [answer for section in sections for answer in section.answers.values()]
-    return combine_exit_codes([answer.outcome.exit_code for answer in answers])
+    return combine_exit_codes([answer.assessment.exit_code for answer in answers])
 
 
 def _format_table(sections: Sequence[Section], mark: str) -> list[Line]:
@@ -151,7 +151,7 @@ def _list_remarks(answer: Answer) -> list[str]:
     """What a healthy pod reported during its start is a detail. Its outcome repeats why a pod does not run."""
     pod = answer.pod
     remarks = list(pod.node_sized_variables)
-    if console.is_verbose() or not answer.outcome.is_plain:
+    if console.is_verbose() or not answer.assessment.is_plain:
         repeated = [printable(pod.problem), pod.delay.explain() if pod.delay else ""]
         remarks += [text for text in events.list_remarks(pod) if text not in repeated]
     for name, container in pod.containers.items():
@@ -166,19 +166,19 @@ def _list_remarks(answer: Answer) -> list[str]:
 
 
 def _select_logs(answers: Mapping[str, Answer], runs: Sequence[Reading]) -> dict[str, Log]:
-    """Return the log of each container that a finding is about, on the last version where that is so."""
+    """Return the log of each container that an indication is about, on the last version where that is so."""
     found: dict[str, tuple[str, Log]] = {}
     for run in runs:
         version = run.cell.version
         answer = answers[version]
-        if answer.outcome.is_good:
+        if answer.assessment.is_good:
             continue
         containers = answer.pod.containers
-        named = [finding.container for finding in answer.outcome.findings if finding.container]
+        named = [indication.container for indication in answer.assessment.indications if indication.container]
         for name in named or containers:
             log = logs.select(containers[name], run.raw())
             # After an error, it is news that there is no log.
-            is_awaited = Finding(Cause.ERROR_EXIT, name) in answer.outcome.findings or bool(log.moment)
+            is_awaited = Indication(Cause.ERROR_EXIT, name) in answer.assessment.indications or bool(log.moment)
             if log.tail or is_awaited:
                 place = f"{name} on {version}" if len(answers) > 1 else name
                 found[name] = (place, log)
@@ -229,17 +229,17 @@ def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) ->
 def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> list[Line]:
     """Return what the answer could not see."""
     answers = [answer for section in sections for answer in section.answers.values()]
-    verdicts = {answer.outcome.verdict for answer in answers if answer.watch.list_running(answer.name)}
+    outcomes = {answer.assessment.outcome for answer in answers if answer.watch.list_running(answer.name)}
     *others, last = rounds
     notes = []
-    if verdicts & {Verdict.READY, Verdict.NOT_READY}:
-        change = "yet fail or become ready" if Verdict.NOT_READY in verdicts else "fail later"
+    if outcomes & {Outcome.READY, Outcome.NOT_READY}:
+        change = "yet fail or become ready" if Outcome.NOT_READY in outcomes else "fail later"
         text = f"Containers that still ran after {rounds[last].duration_s:g} s (--duration) may {change}."
         notes.append(Line(text, "dim"))
     if others:
         text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
         notes.append(Line(text, "dim"))
-    good = [section for section in sections if section.answers[last].outcome.is_good]
+    good = [section for section in sections if section.answers[last].assessment.is_good]
     idle = [section.title for section in good if rounds[last].list_idle(section.answers[last].name)]
     if idle:
         notes.append(Line(f"No load was seen, so the peak is a lower bound: {', '.join(idle)}.", "dim"))
@@ -264,9 +264,9 @@ def _iter_starvation(answers: Sequence[Answer]) -> Iterator[tuple[Starvation, st
             text = f"During the watch, {starvation.describe()}. A failure that takes time may not have shown yet:"
             yield starvation, f"{text} {starvation.advise()}."
     for answer in answers:
-        for finding in (*answer.outcome.findings, *answer.outcome.reservations):
-            if finding.starvation:
-                yield finding.starvation, f"For a part of the watch, {finding.starvation.explain()}."
+        for indication in (*answer.assessment.indications, *answer.assessment.reservations):
+            if indication.starvation:
+                yield indication.starvation, f"For a part of the watch, {indication.starvation.explain()}."
     for answer in answers:
         end = answer.pod.shutdown
         if end and end.starvation and shutdown.is_in_doubt(end):
