@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
-from lab.claims import blocks, language
+from lab.claims import code_blocks, language
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError
 from lab.core.texts import decode_text, read_text
@@ -46,14 +46,14 @@ class ClaimFile:
     @property
     def heading(self) -> str:
         """The question that the experiment asks, or an empty string."""
-        return blocks.find_heading(self.text)
+        return code_blocks.find_heading(self.text)
 
     def list_loose_claims(self) -> list[language.Claim]:
         """Return the claims that are not in a top-level ``yaml`` block. Releases up to 80304d0 did not read them."""
         lines: set[int] = set()
-        for block in blocks.find_blocks(self.text):
-            if block.kind == "probable":
-                lines.update(block.lines)
+        for code_block in code_blocks.find_code_blocks(self.text):
+            if code_block.kind == "probable":
+                lines.update(code_block.lines)
         return [claim for claim in self.claims if claim.line in lines]
 
     @property

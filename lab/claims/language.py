@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from lab.claims.blocks import Block, find_blocks
+from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
@@ -75,17 +75,17 @@ def parse_claims(
     claims: dict[str, Claim] = {}
     errors = []
     # A retired copy without `yaml` must not take the id of its successor.
-    standard_first = sorted(find_blocks(text), key=lambda block: block.kind != "standard")
-    for block in standard_first:
+    standard_first = sorted(find_code_blocks(text), key=lambda code_block: code_block.kind != "standard")
+    for code_block in standard_first:
         try:
-            for claim in _parse_block(block):
+            for claim in _parse_code_block(code_block):
                 if claim.id in claims:
                     first = claims[claim.id]
                     message = f"id {claim.id!r} is already used on line {first.line}; choose another"
                     raise _make_error(claim.line, message)
                 claims[claim.id] = claim
         except UsageError as error:
-            if block.kind == "standard":
+            if code_block.kind == "standard":
                 errors.append(str(error))
             else:
                 warn(f"{error}. This text is ignored")
@@ -101,12 +101,12 @@ def parse_claims(
     return tuple(sorted(claims.values(), key=lambda claim: claim.line))
 
 
-def _parse_block(block: Block) -> list[Claim]:
-    if not block.is_closed:
-        raise _make_error(block.line - 1, "unclosed code block; close it with the fence that opens it")
-    if block.kind == "foreign":
-        raise _make_error(block.line, "if this is a claim, put it in a ```yaml block")
-    return [_parse_claim(node, block.line) for node in _parse_mappings(block.text, block.line)]
+def _parse_code_block(code_block: CodeBlock) -> list[Claim]:
+    if not code_block.is_closed:
+        raise _make_error(code_block.line - 1, "unclosed code block; close it with the fence that opens it")
+    if code_block.kind == "foreign":
+        raise _make_error(code_block.line, "if this is a claim, put it in a ```yaml block")
+    return [_parse_claim(node, code_block.line) for node in _parse_mappings(code_block.text, code_block.line)]
 
 
 def applies(claim: Claim, cell: Cell) -> bool:
@@ -183,13 +183,13 @@ def _make_error(line: int, message: str) -> UsageError:
     return UsageError(_locate(line, message))
 
 
-def _parse_mappings(block: str, first_line: int) -> list[yaml.MappingNode]:
+def _parse_mappings(code_block: str, first_line: int) -> list[yaml.MappingNode]:
     """Parse a block into YAML nodes, which unlike values keep line numbers and duplicate keys."""
     try:
-        list(read_values(block))  # It limits nesting and aliases.
-        root = yaml.compose(block, Loader=yaml.CSafeLoader)
+        list(read_values(code_block))  # It limits nesting and aliases.
+        root = yaml.compose(code_block, Loader=yaml.CSafeLoader)
     except yaml.YAMLError as error:
-        raise _describe_yaml_error(error, block, first_line) from error
+        raise _describe_yaml_error(error, code_block, first_line) from error
     nodes: list[Any] = root.value if isinstance(root, yaml.SequenceNode) else [root]
     for node in nodes:
         if not isinstance(node, yaml.MappingNode):
@@ -200,18 +200,18 @@ def _parse_mappings(block: str, first_line: int) -> list[yaml.MappingNode]:
     return nodes
 
 
-def _describe_yaml_error(error: yaml.YAMLError, block: str, first_line: int) -> UsageError:
+def _describe_yaml_error(error: yaml.YAMLError, code_block: str, first_line: int) -> UsageError:
     line = first_line
     if mark := getattr(error, "problem_mark", None):
         # PyYAML reports an unterminated value after the last line.
-        line += min(mark.line, block.count("\n"))
+        line += min(mark.line, code_block.count("\n"))
     problem = getattr(error, "problem", None) or error
-    return _make_error(line, f"invalid YAML ({problem}); {_choose_hint(block)}")
+    return _make_error(line, f"invalid YAML ({problem}); {_choose_hint(code_block)}")
 
 
-def _choose_hint(block: str) -> str:
+def _choose_hint(code_block: str) -> str:
     for text, hint in _HINTS.items():
-        if text in block:
+        if text in code_block:
             return hint
     return "quote strings that contain ': '"
 

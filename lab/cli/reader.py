@@ -11,7 +11,7 @@ from lab.claims.history import ClaimFile
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
-from lab.report.finding import Finding, build_findings
+from lab.report.analysis import Analysis, build_analyses
 from lab.report.selection import Selection, select
 from lab.results import migration
 from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
@@ -102,32 +102,32 @@ class Reader:
             )
         return file, readings
 
-    def read_findings(self, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
+    def read_analyses(self, store: Store, *, migrate: bool = False) -> tuple[list[Analysis], Selection]:
         """Judge all stored attempts, and select those that reports show."""
         file, readings = self.read_attempts(store, migrate=migrate)
         return self.select(file, readings)
 
-    def select(self, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Finding], Selection]:
+    def select(self, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Analysis], Selection]:
         """Select the attempts that reports show."""
         selection = select(readings, self.experiment)
-        findings = []
-        for finding in build_findings(selection.groups, file.claims, self.experiment, file.heading):
-            self._warn(text.replace("`", "") for text in finding.list_changes())
-            doubts = self._list_doubts(finding, file)
-            self._warn(doubts)
-            findings.append(replace(finding, doubts=doubts))
-        return findings, selection
+        analyses = []
+        for analysis in build_analyses(selection.groups, file.claims, self.experiment, file.heading):
+            self._warn(text.replace("`", "") for text in analysis.list_changes())
+            warnings = self._list_warnings(analysis, file)
+            self._warn(warnings)
+            analyses.append(replace(analysis, warnings=warnings))
+        return analyses, selection
 
-    def _list_doubts(self, finding: Finding, file: ClaimFile) -> list[str]:
+    def _list_warnings(self, analysis: Analysis, file: ClaimFile) -> list[str]:
         """Reports are committed, so these texts have no paths of this machine."""
-        doubts = [UNJUDGED] if file.errors else []
-        unknown = [table for table in finding.group.comparisons.values() if table.experiment_error]
+        warnings = [UNJUDGED] if file.errors else []
+        unknown = [table for table in analysis.group.comparisons.values() if table.experiment_error]
         if not unknown:
-            return doubts
+            return warnings
         if not self._errors:
             self._warn(table.experiment_error for table in unknown)
         stages = ", ".join(table.stage for table in unknown)
-        return [*doubts, f"manifests/ has errors, so the lab cannot tell whether these results are current: {stages}"]
+        return [*warnings, f"manifests/ has errors, so the lab cannot tell whether these results are current: {stages}"]
 
     def _check_claims(self) -> None:
         try:

@@ -18,7 +18,7 @@ from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
-    from lab.report.finding import Finding
+    from lab.report.analysis import Analysis
     from lab.report.selection import Selection
     from lab.results.reading import Reading
     from lab.results.store import Store
@@ -59,42 +59,42 @@ def summary(
         from lab.cli.adding import add_results
 
         add_results(add, reader, store)
-    findings, selection = reader.read_findings(store, migrate=not check)
+    analyses, selection = reader.read_analyses(store, migrate=not check)
     if check:
-        return _check_summary(store, findings, selection)
-    if not findings:
+        return _check_summary(store, analyses, selection)
+    if not analyses:
         advice = _mention_quick(store) or "run `lab run` first"
         raise UsageError(f"{store.root} has no valid results; {advice}")
     # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
         from lab.report import page
 
-        write_atomically(html, page.render(findings, selection, read_notes(store)))
+        write_atomically(html, page.render(analyses, selection, read_notes(store)))
     if plots:
         from lab.report import pictures
 
-        for name, data in pictures.render_files(findings[0]).items():
+        for name, data in pictures.render_files(analyses[0]).items():
             write_atomically(plots / name, data)
     if junit:
-        write_atomically(junit, ci.render_junit(findings))
-    write_reports(reader.experiment, store, findings, selection)
+        write_atomically(junit, ci.render_junit(analyses))
+    write_reports(reader.experiment, store, analyses, selection)
     if as_json:
         console.show_json(serialize_verdicts(selection.attempts))
         _mention_set_aside(selection)
     else:
-        _show_conclusion(findings, selection, store)
+        _show_conclusion(analyses, selection, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
 
 
-def _check_summary(store: Store, findings: Sequence[Finding], selection: Selection) -> int:
+def _check_summary(store: Store, analyses: Sequence[Analysis], selection: Selection) -> int:
     from lab.report import summary_check
     from lab.report.summary_files import read_notes
 
     path = store.root / "summary.md"
     text = read_text(path) if path.is_file() else ""
-    answer = summary_check.check(text, findings, selection, read_notes(store))
+    answer = summary_check.check(text, analyses, selection, read_notes(store))
     console.show(f"{path} {answer.text}.")
     return EXIT_OK if answer.is_current else EXIT_FALSIFIED
 
@@ -104,13 +104,13 @@ def _mention_set_aside(selection: Selection) -> None:
         console.note(set_aside)
 
 
-def _show_conclusion(findings: Sequence[Finding], selection: Selection, store: Store) -> None:
-    from lab.report.finding import format_conclusion
+def _show_conclusion(analyses: Sequence[Analysis], selection: Selection, store: Store) -> None:
+    from lab.report.analysis import format_conclusion
 
-    lines = [format_conclusion(findings[0]) if findings else "No results yet."]
-    if findings and findings[0].group.is_reference:
-        lines.insert(0, f"{findings[0].describe_run()}:")
-    for other in findings[1:]:
+    lines = [format_conclusion(analyses[0]) if analyses else "No results yet."]
+    if analyses and analyses[0].group.is_reference:
+        lines.insert(0, f"{analyses[0].describe_run()}:")
+    for other in analyses[1:]:
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
     if set_aside := selection.describe_set_aside():
@@ -169,10 +169,10 @@ def diff(
     experiment = reader.experiment
 
     @functools.cache
-    def read(root: Path) -> Sequence[Finding]:
-        findings, selection = reader.read_findings(Store(root))
+    def read(root: Path) -> Sequence[Analysis]:
+        analyses, selection = reader.read_analyses(Store(root))
         _mention_set_aside(selection)
-        return findings
+        return analyses
 
     published = _locate_published(store, experiment)
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
@@ -214,7 +214,7 @@ def export(
     from lab.stages import by_name
 
     reader, store = open_results(folder, results)
-    _, selection = reader.read_findings(store)
+    _, selection = reader.read_analyses(store)
     frame = table.build_frame(selection, by_name)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
@@ -243,7 +243,7 @@ def judge(
     if dry_run:
         console.show(f"{len(readings)} attempts are intact.")
     else:
-        findings, selection = reader.select(file, readings)
-        write_reports(reader.experiment, store, findings, selection)
-        _show_conclusion(findings, selection, store)
+        analyses, selection = reader.select(file, readings)
+        write_reports(reader.experiment, store, analyses, selection)
+        _show_conclusion(analyses, selection, store)
     return EXIT_OK

@@ -23,8 +23,8 @@ from lab.core.model import EXIT_NODE, Cell, ParseError, ResultsError, combine_ex
 from lab.core.texts import read_text
 from lab.observe.starvation import Waits
 from lab.observe.warnings import list_pod_warnings
+from lab.report.analysis import Analysis, build_analyses
 from lab.report.ci import render_junit
-from lab.report.finding import Finding, build_findings
 from lab.report.opening import format_opening
 from lab.report.selection import Selection, group_attempts
 from lab.report.summary import list_notes
@@ -81,18 +81,18 @@ class RunReport:
         if self.flags.as_json:
             console.show_json(serialize_verdicts(readings))
         groups = group_attempts(readings, lab.experiment)
-        findings = build_findings(groups, lab.claims.claims, lab.experiment)
-        write_junit(findings, self.plan, self.flags.junit)
+        analyses = build_analyses(groups, lab.claims.claims, lab.experiment)
+        write_junit(analyses, self.plan, self.flags.junit)
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in lab.claims.claims if claim.stage in stages]
-        for finding in findings:
-            self._show_finding(replace(finding, claims=claims))
+        for analysis in analyses:
+            self._show_analysis(replace(analysis, claims=claims))
 
-    def _show_finding(self, finding: Finding) -> None:
+    def _show_analysis(self, analysis: Analysis) -> None:
         """Print the answer, its table and what did not hold. For the article they fit on one screen."""
-        total = f"{finding.count()}."
-        if finding.group.is_reference:
-            self._say(f"{finding.describe_run()}:")
+        total = f"{analysis.count()}."
+        if analysis.group.is_reference:
+            self._say(f"{analysis.describe_run()}:")
         if self.flags.as_json:
             self._say(total)
             return
@@ -100,19 +100,19 @@ class RunReport:
         # The values and notes of a quick run appear in no summary.
         with_values = is_verbose() or (self.plan.options.quick and not is_brief)
         if with_values:
-            for stage in finding.group.comparisons:
-                _show_stage(finding, stage)
-        opening = format_opening(finding)
+            for stage in analysis.group.comparisons:
+                _show_stage(analysis, stage)
+        opening = format_opening(analysis)
         console.show(f"\n{opening}\n" if opening else "", "bold")
-        judgements = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
-        _show_tables([build_effects_table(finding), judgements])
+        judgements = build_verdicts_table(analysis, with_held=not is_brief, with_values=with_values)
+        _show_tables([build_effects_table(analysis), judgements])
         if not with_values:
-            for text in explain_gates(finding.group.cells):
+            for text in explain_gates(analysis.group.cells):
                 console.show(f"{text}.")
-        for text in finding.list_failed_stages():
+        for text in analysis.list_failed_stages():
             console.show(f"The stage {text}")
-        _explain_unknown(finding, with_notes=not with_values)
-        typer.echo(format_upgrades(finding.group.attempts, self.lab.experiment), nl=False)
+        _explain_unknown(analysis, with_notes=not with_values)
+        typer.echo(format_upgrades(analysis.group.attempts, self.lab.experiment), nl=False)
         console.show(total)
 
     def _show_origin(self, readings: Sequence[Reading], reused: Sequence[Attempt]) -> None:
@@ -131,15 +131,15 @@ class RunReport:
             return
         for reason in _list_uncountable_reasons(readings):
             self._say(f"Not counted: {reason}.")
-        findings, selection = update_summary(self.lab)
+        analyses, selection = update_summary(self.lab)
         if set_aside := selection.describe_set_aside():
             self._say(set_aside)
-        superseded = [finding for finding in findings if finding.group.is_superseded]
+        superseded = [analysis for analysis in analyses if analysis.group.is_superseded]
         if superseded and self._is_brief():
             self._say("The summary has separate tables for results that cannot be compared, and says why.")
         else:
-            for finding in superseded:
-                self._say(finding.describe_release())
+            for analysis in superseded:
+                self._say(analysis.describe_release())
         if any(reading.countable for reading in readings):
             self._say(f"Summary: {store.root / 'summary.md'}")
 
@@ -221,22 +221,22 @@ def _describe_reuse(reused: Sequence[Attempt], total: int) -> str:
     return f"{sentence} Omit it to measure them yourself." if reference else sentence
 
 
-def update_summary(lab: Lab) -> tuple[list[Finding], Selection]:
+def update_summary(lab: Lab) -> tuple[list[Analysis], Selection]:
     """Read all stored results, print the warnings about them and write the reports."""
     reader = Reader(lab.experiment, is_validated=True)
-    findings, selection = reader.read_findings(lab.store, migrate=True)
-    write_reports(lab.experiment, lab.store, findings, selection)
-    return findings, selection
+    analyses, selection = reader.read_analyses(lab.store, migrate=True)
+    write_reports(lab.experiment, lab.store, analyses, selection)
+    return analyses, selection
 
 
-def write_junit(findings: Sequence[Finding], plan: Plan, file: Path | None) -> None:
+def write_junit(analyses: Sequence[Analysis], plan: Plan, file: Path | None) -> None:
     """Write the verdicts of a run, and an error for every stage of its plan that has no result."""
     if not file:
         return
     attempts: list[Reading] = []
-    for finding in findings:
-        attempts += finding.group.attempts
-    write_atomically(file, render_junit(findings, _list_unmeasured(attempts, plan)))
+    for analysis in analyses:
+        attempts += analysis.group.attempts
+    write_atomically(file, render_junit(analyses, _list_unmeasured(attempts, plan)))
 
 
 def _list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
@@ -267,30 +267,30 @@ def _list_uncountable_reasons(readings: Sequence[Reading]) -> list[str]:
     return reasons
 
 
-def _show_stage(finding: Finding, stage: str) -> None:
-    tables, footnotes = build_stage_tables(finding, stage)
-    console.show(f"\n{finding.stages[stage].title}", "bold")
+def _show_stage(analysis: Analysis, stage: str) -> None:
+    tables, footnotes = build_stage_tables(analysis, stage)
+    console.show(f"\n{analysis.stages[stage].title}", "bold")
     _show_tables(tables)
     for text in footnotes:
         console.show(f"{text}.")
-    _show_list(_list_notes(finding, stage))
+    _show_list(_list_notes(analysis, stage))
 
 
-def _list_notes(finding: Finding, stage: str) -> list[str]:
+def _list_notes(analysis: Analysis, stage: str) -> list[str]:
     """List the notes of a stage, without a problem that the table of verdicts gives as a reason."""
-    comparison = finding.group.comparisons[stage]
+    comparison = analysis.group.comparisons[stage]
     attempts = []
     for attempt in comparison.attempts:
         is_reason = any(judgement.reason == attempt.problem for judgement in attempt.judgements)
         attempts.append(replace(attempt, problem="") if is_reason else attempt)
-    return list_notes(finding, replace(comparison, attempts=tuple(attempts)))
+    return list_notes(analysis, replace(comparison, attempts=tuple(attempts)))
 
 
-def _explain_unknown(finding: Finding, *, with_notes: bool) -> None:
+def _explain_unknown(analysis: Analysis, *, with_notes: bool) -> None:
     """Print what the stages with an UNKNOWN verdict or a problem have recorded about it."""
-    for stage, comparison in finding.group.comparisons.items():
+    for stage, comparison in analysis.group.comparisons.items():
         incomplete = [attempt for attempt in comparison.attempts if not attempt.is_complete]
-        notes = _list_notes(finding, stage)
+        notes = _list_notes(analysis, stage)
         if incomplete and notes and with_notes:
             console.show(f"Notes on the {stage} stage:", "bold")
             _show_list(notes)

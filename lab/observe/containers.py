@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.kubernetes.status import ContainerStatus
-from lab.observe.delays import was_killed_by_probe
 from lab.observe.starvation import Starvation, Waits
+from lab.observe.starved_containers import was_killed_by_probe
 from lab.observe.timeline import Event, Kind
 from lab.rules.statuses import LOST, OOM_KILLED
 

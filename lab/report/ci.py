@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 from lab.claims.language import applies
 from lab.core.model import Cell, Verdict
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.selection import format_facts
 from lab.results.reading import Reading
 
@@ -32,7 +32,7 @@ _Suite = dict[tuple[str, str], _Result]
 """The test cases of a cell, by stage and title."""
 
 
-def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] = ()) -> str:
+def render_junit(analyses: Sequence[Analysis], lost: Sequence[tuple[Cell, str]] = ()) -> str:
     """Render a test suite per cell and environment, and a test case per claim.
 
     FALSIFIED is a failure and UNKNOWN an error. MISSED passes with a note, so that precise predictions are not
@@ -40,11 +40,11 @@ def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] =
     if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store.
     """
     suites: dict[str, _Suite] = {}
-    for finding in findings:
+    for analysis in analyses:
         # The first environment keeps the plain names, which CI systems use to follow a test over time.
-        is_first = finding.group.facts == findings[0].group.facts
-        suffix = "" if is_first else f" ({format_facts(finding.group.facts)})"
-        _add_finding(suites, finding, suffix)
+        is_first = analysis.group.facts == analyses[0].group.facts
+        suffix = "" if is_first else f" ({format_facts(analysis.group.facts)})"
+        _add_analysis(suites, analysis, suffix)
     for cell, stage in lost:
         cases = suites.setdefault(cell.name, {})
         cases[stage, COMPLETED] = _Result("error", "the run stored no result; see its output")
@@ -55,17 +55,17 @@ def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] =
     return ElementTree.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
 
 
-def _add_finding(suites: dict[str, _Suite], finding: Finding, suffix: str) -> None:
-    for cell in finding.group.cells:
+def _add_analysis(suites: dict[str, _Suite], analysis: Analysis, suffix: str) -> None:
+    for cell in analysis.group.cells:
         cases = suites.setdefault(cell.name + suffix, {})
-        if finding.doubts:
-            cases["experiment", "files are valid"] = _Result("error", "\n".join(finding.doubts))
-        for claim in finding.claims:
+        if analysis.warnings:
+            cases["experiment", "files are valid"] = _Result("error", "\n".join(analysis.warnings))
+        for claim in analysis.claims:
             message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
             cases.setdefault((claim.stage, claim.id), _Result("skipped", message))
-    for stage, comparison in finding.group.comparisons.items():
+    for stage, comparison in analysis.group.comparisons.items():
         for attempt in comparison.attempts:
-            cases = _build_cases(attempt, finding)
+            cases = _build_cases(attempt, analysis)
             if comparison.changes:
                 message = f"changed since it was measured: {', '.join(comparison.changes)}"
                 cases[stage, "inputs are current"] = _Result("error", message)
@@ -74,8 +74,8 @@ def _add_finding(suites: dict[str, _Suite], finding: Finding, suffix: str) -> No
                 suites[attempt.cell.name + suffix][key] = result._replace(text=result.text + note)
 
 
-def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
-    titles = {claim.id: claim.title for claim in finding.claims}
+def _build_cases(attempt: Reading, analysis: Analysis) -> _Suite:
+    titles = {claim.id: claim.title for claim in analysis.claims}
     cases: _Suite = {}
     if attempt.problem:
         cases[attempt.stage, COMPLETED] = _Result("error", attempt.problem)

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, Cell, UsageError
-from lab.report.finding import format_value
+from lab.report.analysis import format_value
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
 from lab.report.versions import REFERENCE
-from lab.results.identity import supplies
+from lab.results.identity import node_setup
 from lab.results.identity.compare import compare as compare_identities
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
@@ -149,7 +149,7 @@ class Diff:
             new = self.b.inputs.get(name, old)
             if new != old:
                 inputs.append(f"{name} ({old[:40]} / {new[:40]})")
-        # The lab's own kernel is both software and a supply.
+        # The lab's own kernel is both software and a part of the node setup.
         return list(dict.fromkeys([*self.software, *inputs, *self.stamp_differences]))
 
     def as_json(self) -> JSON:
@@ -317,7 +317,7 @@ def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
         old = left.identities[stage]
         new = right.identities[stage]
         difference = compare_identities(old, new)
-        yield from supplies.format_differences(old.supplied, new.supplied)
+        yield from node_setup.format_differences(old.setup, new.setup)
         for name in difference.inputs:
             if not name.startswith("param/"):
                 yield f"{stage} {name}"
@@ -376,21 +376,21 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
             old = _mark(effect.a.format(), diff.a, effect.a.is_reference)
             new = _mark(effect.b.format(), diff.b, effect.b.is_reference)
             effects.append([effect.label, effect.version, old, new])
-    blocks = [f"## {escape(diff.summarize())}", *map(escape, diff.list_origins())]
-    blocks.append(_format_table(diff, ["What happens"], effects))
+    paragraphs = [f"## {escape(diff.summarize())}", *map(escape, diff.list_origins())]
+    paragraphs.append(_format_table(diff, ["What happens"], effects))
     if inputs := diff.inputs():
         names = escape(", ".join(inputs))
-        blocks.append(f"These inputs differ and may affect the results: {names}.")
+        paragraphs.append(f"These inputs differ and may affect the results: {names}.")
     for stage, rows in _collect_changed_rows(diff, labels).items():
-        blocks += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
+        paragraphs += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
     if missing := [row for row in diff.rows if row.change == "missing"]:
         lines = _describe_missing(diff, missing, labels)
-        blocks += ["### Measured on one side only", bullets(lines)]
-    blocks.append(
+        paragraphs += ["### Measured on one side only", bullets(lines)]
+    paragraphs.append(
         f"{diff.count('same')} values are the same; {diff.count('slight')} measurements differ by "
         f"less than {SLIGHT:.0%} or are within run-to-run variation."
     )
-    return "\n\n".join(block for block in blocks if block) + "\n"
+    return "\n\n".join(paragraph for paragraph in paragraphs if paragraph) + "\n"
 
 
 def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, list[list[str]]]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 
 from lab.core.formatting import group_pairs
-from lab.report.finding import PLACEHOLDER
+from lab.report.analysis import PLACEHOLDER
 from lab.stages.common.tables import Entry
 
 PAGE_PX = 830

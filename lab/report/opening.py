@@ -5,37 +5,37 @@ from __future__ import annotations
 from dataclasses import replace
 
 from lab.core.formatting import group_pairs
-from lab.report.finding import Finding, format_answer, format_first_sentence
+from lab.report.analysis import Analysis, format_answer, format_first_sentence
 
 
-def format_opening(finding: Finding) -> str:
+def format_opening(analysis: Analysis) -> str:
     """Return the headline of a bad effect, even if only changed feature gates produce it.
 
     If no headline describes one, return the answer of the summary. That answer may be good news about another value,
     so there is no opening if an effect is bad and a claim did not hold.
     """
-    for view in (finding, *_focus_on_gates(finding)):
+    for view in (analysis, *_focus_on_gates(analysis)):
         if headline := _find_bad_news(view):
             return format_first_sentence(headline)
-    has_bad_effect = any(row.has_bad_value for row in finding.effects(finding.group.cells))
-    if has_bad_effect and not finding.has_only_held_claims:
+    has_bad_effect = any(row.has_bad_value for row in analysis.effects(analysis.group.cells))
+    if has_bad_effect and not analysis.has_only_held_claims:
         return ""
-    if finding.title() == finding.count():
+    if analysis.title() == analysis.count():
         return ""
-    return format_answer(finding)
+    return format_answer(analysis)
 
 
-def _focus_on_gates(finding: Finding) -> list[Finding]:
-    """Return a finding for each set of changed feature gates, whose headlines describe those cells."""
-    by_gates = group_pairs((cell.changes, cell) for cell in finding.gated_cells)
-    return [replace(finding, focus=cells) for cells in by_gates.values()]
+def _focus_on_gates(analysis: Analysis) -> list[Analysis]:
+    """Return an analysis for each set of changed feature gates, whose headlines describe those cells."""
+    by_gates = group_pairs((cell.changes, cell) for cell in analysis.gated_cells)
+    return [replace(analysis, focus=cells) for cells in by_gates.values()]
 
 
-def _find_bad_news(finding: Finding) -> str:
+def _find_bad_news(analysis: Analysis) -> str:
     """Return the first headline whose own effect is bad in a cell that it describes."""
-    for claim in finding.claims:
-        headline = finding.write_headline(claim)
-        effect = finding.evaluate_effect(claim, finding.list_supporting_cells(claim))
+    for claim in analysis.claims:
+        headline = analysis.write_headline(claim)
+        effect = analysis.evaluate_effect(claim, analysis.list_supporting_cells(claim))
         if headline and effect and effect.has_bad_value:
             return headline
     return ""

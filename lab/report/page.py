@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from lab.core import markdown
 from lab.report import article, grids, pictures, pivot, runs, summary, versions
-from lab.report.finding import Finding, format_value
+from lab.report.analysis import Analysis, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
 from lab.results.store import Attempt
@@ -63,18 +63,18 @@ class RawLines:
         return anchor
 
 
-def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
+def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") -> str:
     """Render the HTML report. ``notes`` is the content of ``notes.md``."""
     raw = RawLines()
     template = _load_templates().get_template("page.html.j2")
     body = template.render(
-        findings=findings,
+        analyses=analyses,
         left_out=summary.list_excluded(selection),
         advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
         notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
         article=article,
         summary=summary,
-        values=lambda finding, comparison: build_values_table(finding, comparison, raw),
+        values=lambda analysis, comparison: build_values_table(analysis, comparison, raw),
         picture=_render_picture,
         pictures=pictures,
         grids=grids,
@@ -84,13 +84,13 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         selection=selection,
         raw=raw,
     )
-    if not findings:
+    if not analyses:
         return _render_document("No results yet", body)
-    return _render_document(findings[0].heading or findings[0].title(), body)
+    return _render_document(analyses[0].heading or analyses[0].title(), body)
 
 
-def _render_picture(finding: Finding, comparison: Comparison, width: int) -> Markup:
-    return Markup(pictures.render_svg(finding, comparison, width))
+def _render_picture(analysis: Analysis, comparison: Comparison, width: int) -> Markup:
+    return Markup(pictures.render_svg(analysis, comparison, width))
 
 
 def render_markdown(title: str, text: str) -> str:
@@ -121,18 +121,18 @@ def _render_prose(text: str) -> Markup:
 
 
 def build_values_table(
-    finding: Finding, comparison: Comparison, raw: RawLines
+    analysis: Analysis, comparison: Comparison, raw: RawLines
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
     rows: dict[tuple[str, str], dict[str, list[LinkedValue]]] = {}
-    for row in list_values(comparison.attempts, finding.stages).to_dict("records"):
+    for row in list_values(comparison.attempts, analysis.stages).to_dict("records"):
         columns = rows.setdefault((row["pod"], row["quantity"]), {cell: [] for cell in attempts})
         anchor = raw.add(attempts[row["cell"]], row["source"])
         value = LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor)
         columns[row["cell"]].append(value)
     table = []
     for (pod, quantity), columns in rows.items():
-        label = finding.labels.get(pod, pod)
+        label = analysis.labels.get(pod, pod)
         table.append((label, quantity, list(columns.values())))
     return table

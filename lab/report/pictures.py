@@ -19,7 +19,7 @@ from matplotlib.patches import Rectangle
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.core.texts import printable
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid
 from lab.report.pivot import build_grids
 from lab.report.selection import Comparison
@@ -63,32 +63,32 @@ REFERENCE_NOTE = "Reference results that come with the lab"
 NOTE_INCHES = 0.25
 
 
-def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, title: str = "") -> Figure:
+def draw(analysis: Analysis, comparison: Comparison | None, width: int = WIDE, title: str = "") -> Figure:
     """Draw the chart or the first table of a stage, or the effects table if ``comparison`` is None."""
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
     axes = figure.add_subplot()
-    if finding.group.is_reference:
+    if analysis.group.is_reference:
         figure.supxlabel(REFERENCE_NOTE, fontsize="small", color="#555555")
     if title:
         figure.suptitle(title, fontweight="bold")
     if comparison is None:
-        size = _draw_grid(axes, _build_effects_grid(finding))
-    elif chart := finding.stages[comparison.stage].chart:
+        size = _draw_grid(axes, _build_effects_grid(analysis))
+    elif chart := analysis.stages[comparison.stage].chart:
         observed = [attempt for attempt in comparison.attempts if attempt.observation is not None]
         observed.sort(key=lambda attempt: attempt.cell.changes)
         columns = [(_wrap_label(attempt.cell, width), attempt.observation) for attempt in observed]
-        labels = {name: printable(text) for name, text in finding.labels.items()}
+        labels = {name: printable(text) for name, text in analysis.labels.items()}
         chart(axes, columns, labels)
         axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
         size = (width / 72, 0.9 + 0.45 * len(columns))
     else:
-        grids = build_grids(finding, comparison.stage)
+        grids = build_grids(analysis, comparison.stage)
         grid = grids[0] if grids else Grid(index=(), keys=[], columns=[])
-        captions = grid.list_captions() + explain_gates(finding.group.cells)
+        captions = grid.list_captions() + explain_gates(analysis.group.cells)
         axes.set_xlabel("\n".join(captions))
         size = _draw_grid(axes, grid)
-    figure.set_size_inches(size[0], size[1] + NOTE_INCHES * finding.group.is_reference)
+    figure.set_size_inches(size[0], size[1] + NOTE_INCHES * analysis.group.is_reference)
     return figure
 
 
@@ -96,9 +96,9 @@ def _wrap_label(cell: Cell, width: int) -> str:
     return textwrap.fill(name_exactly(cell), 24 if width == WIDE else 12)
 
 
-def _build_effects_grid(finding: Finding) -> Grid:
-    cells = finding.plain_cells or finding.group.cells
-    rows = finding.effects(cells)
+def _build_effects_grid(analysis: Analysis) -> Grid:
+    cells = analysis.plain_cells or analysis.group.cells
+    rows = analysis.effects(cells)
     tones: dict[bool | None, Tone] = {True: "good", False: "bad", None: ""}
     columns = []
     for index, cell in enumerate(cells):
@@ -158,7 +158,7 @@ def _measure_longest_line(texts: Sequence[str]) -> int:
     return max(len(line) for line in lines)
 
 
-def render_svg(finding: Finding, comparison: Comparison, width: int) -> str:
+def render_svg(analysis: Analysis, comparison: Comparison, width: int) -> str:
     """Render a scalable inline SVG that takes its colours from the style sheet."""
     overrides = {
         "font.size": 13 if width == WIDE else 11,
@@ -166,7 +166,7 @@ def render_svg(finding: Finding, comparison: Comparison, width: int) -> str:
     }
     buffer = io.StringIO()
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
-        figure = draw(finding, comparison, width)
+        figure = draw(analysis, comparison, width)
         figure.savefig(buffer, format="svg", transparent=True, metadata={"Date": None})
     return _make_inline(buffer.getvalue())
 
@@ -182,25 +182,25 @@ def _make_inline(document: str) -> str:
     return re.sub(rf"(?:{colours})\b", lambda match: f"var(--{CSS_VARIABLES[match[0]]})", text)
 
 
-def render_files(finding: Finding) -> dict[str, bytes]:
+def render_files(analysis: Analysis) -> dict[str, bytes]:
     """Render every chart as PNG and SVG, by file name."""
     images = {}
-    overview = ["effects"] if finding.effects(finding.group.cells) else []
-    for name in [*overview, *finding.group.comparisons]:
+    overview = ["effects"] if analysis.effects(analysis.group.cells) else []
+    for name in [*overview, *analysis.group.comparisons]:
         for extension in ("png", "svg"):
-            images[f"{name}.{extension}"] = render_file(finding, name, extension)
+            images[f"{name}.{extension}"] = render_file(analysis, name, extension)
     return images
 
 
-def render_file(finding: Finding, name: str, extension: str) -> bytes:
+def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
     """Render the picture of a stage, or that of the ``effects``."""
-    comparison = finding.group.comparisons.get(name)
-    title = finding.stages[name].title if comparison else "What happens on each version"
+    comparison = analysis.group.comparisons.get(name)
+    title = analysis.stages[name].title if comparison else "What happens on each version"
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}
     buffer = io.BytesIO()
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
-        figure = draw(finding, comparison, title=title)
+        figure = draw(analysis, comparison, title=title)
         figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
     style = _build_dark_style().encode()
     return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + style, 1)

@@ -9,7 +9,7 @@ from typing import TypeVar
 from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid, fits_page
 from lab.report.versions import name_cells
 from lab.stages.common.tables import Entry, Section, Table
@@ -21,29 +21,29 @@ EVERY_VERSION = "every version"
 FEW_COLUMNS = 4
 
 
-def build_grids(finding: Finding, stage: str, section: Section = "main") -> list[Grid]:
+def build_grids(analysis: Analysis, stage: str, section: Section = "main") -> list[Grid]:
     """Return the grids of one section of a stage."""
     tables: dict[Row, dict[Cell, Table]] = {}
-    for attempt in finding.group.comparisons[stage].attempts:
+    for attempt in analysis.group.comparisons[stage].attempts:
         if attempt.observation is None:
             continue
-        for table in _list_tables(finding, stage, attempt.observation):
+        for table in _list_tables(analysis, stage, attempt.observation):
             if table.section == section:
                 by_cell = tables.setdefault(table.index, {})
                 by_cell[attempt.cell] = table
-    grids = [merge_tables(by_cell, finding.group.cells) for by_cell in tables.values()]
+    grids = [merge_tables(by_cell, analysis.group.cells) for by_cell in tables.values()]
     return [grid for grid in grids if grid.columns]
 
 
-def _list_tables(finding: Finding, name: str, observation: object) -> list[Table]:
-    stage = finding.stages[name]
+def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:
+    stage = analysis.stages[name]
     if stage.tables_for_claims is None:
-        return stage.tables(observation, finding.labels)
+        return stage.tables(observation, analysis.labels)
     claimed: set[str] = set()
-    for claim in finding.claims:
+    for claim in analysis.claims:
         if claim.stage == name:
             claimed |= list_words(claim)
-    return stage.tables_for_claims(observation, finding.labels, claimed)
+    return stage.tables_for_claims(observation, analysis.labels, claimed)
 
 
 def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:

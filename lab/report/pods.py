@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.core.model import Cell, ParseError, Raw
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.grids import Grid
 from lab.report.pivot import merge_tables
 from lab.rules.expected import REGULAR_CONTAINER
@@ -20,19 +20,19 @@ OWN_PODS = ("probe",)
 NONE = "none"
 
 
-def build_pod_grids(finding: Finding) -> dict[str, Grid]:
+def build_pod_grids(analysis: Analysis) -> dict[str, Grid]:
     """Return a grid for every stage that has pods which no earlier stage has, in the order of the stages."""
     grids = {}
-    shown = {name for name in OWN_PODS if name not in finding.labels}
-    for stage in finding.measured_stages:
+    shown = {name for name in OWN_PODS if name not in analysis.labels}
+    for stage in analysis.measured_stages:
         by_cell = {}
-        for attempt in finding.group.comparisons[stage].attempts:
+        for attempt in analysis.group.comparisons[stage].attempts:
             listed = _read_pods(attempt.raw())
             pods = {name: pod for name, pod in listed.items() if name not in shown}
             if pods:
                 by_cell[attempt.cell] = pods
         if by_cell:
-            grids[stage] = _build_grid(by_cell, finding)
+            grids[stage] = _build_grid(by_cell, analysis)
         for pods in by_cell.values():
             shown.update(pods)
     return grids
@@ -60,21 +60,21 @@ def _get_file_order(name: str) -> tuple[list[int], str]:
     return numbers, name
 
 
-def _build_grid(by_cell: Mapping[Cell, Mapping[str, ListedPod]], finding: Finding) -> Grid:
+def _build_grid(by_cell: Mapping[Cell, Mapping[str, ListedPod]], analysis: Analysis) -> Grid:
     index: tuple[str, ...] = ("Pod",)
     for pods in by_cell.values():
         if any(len(pod.containers) > 1 for pod in pods.values()):
             index = ("Pod", "Container")
     tables = {}
     for cell, pods in by_cell.items():
-        entries = _list_entries(pods, finding.labels, index)
+        entries = _list_entries(pods, analysis.labels, index)
         tables[cell] = Table(
             index,
             entries,
             caption="Requests and limits, as the API server stored them",
             has_versions_in_rows=True,
         )
-    return merge_tables(tables, finding.group.cells)
+    return merge_tables(tables, analysis.group.cells)
 
 
 def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence[str]) -> list[Entry]:

@@ -9,7 +9,7 @@ from lab.claims.language import Claim, evaluate_effect
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
-from lab.report.finding import MAX_REASON_CHARS, WORST_FIRST
+from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.tables import Entry, Labels
@@ -34,15 +34,15 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
         counts += f", {warnings} with a warning"
     effects = _list_effects(reading, claims)
     if effects and reading.is_complete:
-        finding = _join_first(effects, "; ")
+        headline = _join_first(effects, "; ")
     elif exceptions:
         reason = textwrap.shorten(exceptions[0].reason, MAX_REASON_CHARS)
-        finding = f"{exceptions[0].claim}: {reason}"
+        headline = f"{exceptions[0].claim}: {reason}"
     elif reading.judgements:
-        finding = _join_first(_list_titles(reading.judgements, claims), "; ")
+        headline = _join_first(_list_titles(reading.judgements, claims), "; ")
     else:
-        finding = _describe_values(reading, labels)
-    return " ".join(f"{reading.stage}: {counts}. {finding}".split())
+        headline = _describe_values(reading, labels)
+    return " ".join(f"{reading.stage}: {counts}. {headline}".split())
 
 
 def _count_held(judgements: Sequence[Judgement]) -> str:

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.selection import Selection
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
 
 
-def describe_origin(finding: Finding, selection: Selection) -> list[str]:
+def describe_origin(analysis: Analysis, selection: Selection) -> list[str]:
     """Return the sentences that say where the first results of a report are from."""
-    sentences = [finding.describe_run(), *_describe_newest_run(finding, selection)]
+    sentences = [analysis.describe_run(), *_describe_newest_run(analysis, selection)]
     if set_aside := selection.describe_set_aside():
         sentences.append(set_aside)
     return sentences
 
 
-def _describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
-    """Return sentences about the user's newest run, unless the results of ``finding`` are all from that run."""
-    attempts = finding.group.attempts
+def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
+    """Return sentences about the user's newest run, unless the results of ``analysis`` are all from that run."""
+    attempts = analysis.group.attempts
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
     own = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
     sentences = []
@@ -30,11 +30,11 @@ def _describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
     if newest is not None and not newest.countable and newest.run_id != newest_valid.run_id:
         reasons = "; ".join(newest.uncountable_reasons)
         sentences.append(f"**The newest run ({_format_start([newest])}) does not count:** {reasons}")
-        if not finding.group.is_reference:
+        if not analysis.group.is_reference:
             sentences.append("All results here are from earlier runs")
         subject = "The newest valid run"
-    if len(own) < len(attempts) and not finding.group.is_reference:
-        sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, finding)}")
+    if len(own) < len(attempts) and not analysis.group.is_reference:
+        sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, analysis)}")
         sentences.append("The rest is from earlier runs on the same kind of node")
     return sentences
 
@@ -44,12 +44,12 @@ def _format_start(attempts: Sequence[Reading]) -> str:
     return f"{start.day} {start:%B %Y, %H:%M} UTC"
 
 
-def _describe_coverage(attempts: Sequence[Reading], finding: Finding) -> str:
+def _describe_coverage(attempts: Sequence[Reading], analysis: Analysis) -> str:
     """Describe the stages and cells of attempts: ``class, kernel on 1.34 and 1.37``."""
     stages: dict[str, list[str]] = {}
-    for stage in finding.measured_stages:
+    for stage in analysis.measured_stages:
         if cells := [attempt.cell for attempt in attempts if attempt.stage == stage]:
-            versions = name_cells(cells, finding.group.cells)
+            versions = name_cells(cells, analysis.group.cells)
             stages.setdefault(versions, []).append(f"`{stage}`")
     parts = []
     for versions, names in stages.items():

@@ -1,6 +1,6 @@
 """Arrange the attempts that :func:`lab.results.choice.choose` has chosen in tables, in the order of the reports.
 
-:class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies. The user's attempts
+:class:`Comparison` enforces that a table holds attempts of one stage, stamp and node setup. The user's attempts
 and the reference form separate groups, so no headline, count or range of values draws on both.
 """
 
@@ -23,7 +23,7 @@ from lab.results.choice import (
     rank,
     require_same_inputs,
 )
-from lab.results.identity import supplies
+from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity
 from lab.results.identity.revisions import Change, mark_changes
 from lab.results.identity.stored import identify, list_changes
@@ -66,9 +66,9 @@ class Comparison:
         return self.identities[self.attempts[0].cell.name].missed_changes
 
     @property
-    def supplied(self) -> supplies.Supplies:
+    def setup(self) -> node_setup.NodeSetup:
         """What the lab supplied to the nodes of these attempts."""
-        return self.identities[self.attempts[0].cell.name].supplied
+        return self.identities[self.attempts[0].cell.name].setup
 
     @property
     def experiment_error(self) -> str:
@@ -124,12 +124,12 @@ class Group:
                 return True
         return False
 
-    def describe_other_supplies(self) -> list[str]:
+    def describe_other_setup(self) -> list[str]:
         """Describe how the nodes differed from those of the main tables."""
         texts = []
         for stage, table in self.comparisons.items():
             main = self.main_tables[stage]
-            texts += supplies.explain_differences(table.supplied, main.supplied)
+            texts += node_setup.explain_differences(table.setup, main.setup)
         return list(dict.fromkeys(texts))
 
     @property
@@ -246,7 +246,7 @@ def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> li
 
 
 def _get_table_key(identity: Identity) -> tuple[str, Facts]:
-    return identity.stamp.digest, tuple(sorted(identity.supplied.items()))
+    return identity.stamp.digest, tuple(sorted(identity.setup.items()))
 
 
 def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[Group]:

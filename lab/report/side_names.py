@@ -8,13 +8,13 @@ from itertools import product
 from pathlib import Path
 
 from lab.core.model import Cell, UsageError
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.sides import Side, build_side, load_published
 from lab.results.choice import get_sort_key
 
 
-def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Finding]]) -> list[Side]:
-    """Load results folders, ``[FOLDER:]VERSION``, cells or TOML files. ``read`` loads the findings of a folder.
+def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Side]:
+    """Load results folders, ``[FOLDER:]VERSION``, cells or TOML files. ``read`` loads the analyses of a folder.
 
     Each side is from the first environment that has it, unless the user has measured both in another one.
     """
@@ -28,7 +28,7 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
 
 
 def _list_options(
-    name: str, results: Path, read: Callable[[Path], Sequence[Finding]]
+    name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]
 ) -> list[tuple[Side, Mapping[str, str]]]:
     """Return what a name can stand for, with its environment, in the order of the summary."""
     if name.endswith(".toml"):
@@ -38,23 +38,23 @@ def _list_options(
         selector = ""
     else:
         folder, _, selector = name.rpartition(":")
-    findings = read(Path(folder) if folder else results)
+    analyses = read(Path(folder) if folder else results)
     options = []
-    for first in findings:
+    for first in analyses:
         if first.group.is_superseded:
             continue
-        related = [finding for finding in findings if finding.group.facts == first.group.facts]
-        of_owner = [finding for finding in related if finding.group.origin == first.group.origin]
+        related = [analysis for analysis in analyses if analysis.group.facts == first.group.facts]
+        of_owner = [analysis for analysis in related if analysis.group.origin == first.group.origin]
         known = sorted(set(_list_cells(of_owner)), key=get_sort_key)
         cells = _select_cells(selector, known) if selector else list(dict.fromkeys([*known, *_list_cells(related)]))
         if cells:
             title = cells[0].label if len(cells) == 1 else name
             side = build_side(title, related, cells)
-            elsewhere = _describe_own_elsewhere(first, cells, findings)
+            elsewhere = _describe_own_elsewhere(first, cells, analyses)
             options.append((replace(side, origins=[*side.origins, *elsewhere]), first.group.facts))
     if options:
         return options
-    labels = dict.fromkeys(cell.label for cell in _list_cells(findings))
+    labels = dict.fromkeys(cell.label for cell in _list_cells(analyses))
     available = ", ".join(labels) or "none"
     raise UsageError(
         f"{name}: no such results; available: {available}. Specify one of these, a folder of results, "
@@ -62,20 +62,20 @@ def _list_options(
     )
 
 
-def _describe_own_elsewhere(shown: Finding, cells: Sequence[Cell], findings: Sequence[Finding]) -> list[str]:
+def _describe_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequence[Analysis]) -> list[str]:
     """Name the user's results of these cells from other environments, which no comparison mixes in."""
     sentences = []
-    for finding in findings:
-        group = finding.group
+    for analysis in analyses:
+        group = analysis.group
         if group.facts != shown.group.facts and not group.is_reference and set(cells) & set(group.cells):
-            sentences.append(f"Not shown here, but in the summary: {finding.describe_run()}")
+            sentences.append(f"Not shown here, but in the summary: {analysis.describe_run()}")
     return sentences
 
 
-def _list_cells(findings: Sequence[Finding]) -> list[Cell]:
+def _list_cells(analyses: Sequence[Analysis]) -> list[Cell]:
     cells = []
-    for finding in findings:
-        cells.extend(finding.group.cells)
+    for analysis in analyses:
+        cells.extend(analysis.group.cells)
     return cells
 
 

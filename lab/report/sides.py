@@ -12,7 +12,7 @@ import pandas as pd
 
 from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
-from lab.report.finding import SIGNS, Finding
+from lab.report.analysis import SIGNS, Analysis
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, get_software
 from lab.report.versions import REFERENCE
@@ -76,35 +76,35 @@ class Side:
         return f"{self.name} {REFERENCE}" if self.is_reference else self.name
 
 
-def build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -> Side:
-    """Collect the results of some cells from the findings of one environment."""
-    comparisons = _list_comparisons(findings)
+def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -> Side:
+    """Collect the results of some cells from the analyses of one environment."""
+    comparisons = _list_comparisons(analyses)
     attempts = _list_observed_attempts(comparisons, cells)
-    values = list_values(attempts, findings[0].stages)
+    values = list_values(attempts, analyses[0].stages)
     values = values.loc[[rule.is_compared for rule in values.rule]]
-    inputs = dict(findings[0].group.facts) | _collect_parameters(attempts, values)
+    inputs = dict(analyses[0].group.facts) | _collect_parameters(attempts, values)
     measured = []
     for cell in cells:
         results = replace(
             _collect_points(cell, values),
-            effects=_collect_effects(cell, findings),
+            effects=_collect_effects(cell, analyses),
             software=_collect_software(cell, attempts),
             identities=_collect_identities(cell, comparisons),
             reference_stages=_collect_reference_stages(cell, comparisons),
         )
         measured.append(results)
-    used = [finding for finding in findings if set(cells) & set(finding.group.cells)]
-    origins = dict.fromkeys(finding.describe_run() for finding in used)
+    used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
+    origins = dict.fromkeys(analysis.describe_run() for analysis in used)
     return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
 
 
-def _list_comparisons(findings: Sequence[Finding]) -> list[Comparison]:
-    """Return the tables of all findings, in the order of the stages."""
+def _list_comparisons(analyses: Sequence[Analysis]) -> list[Comparison]:
+    """Return the tables of all analyses, in the order of the stages."""
     comparisons = []
-    for stage in findings[0].stages:
-        for finding in findings:
-            if stage in finding.group.comparisons:
-                comparisons.append(finding.group.comparisons[stage])
+    for stage in analyses[0].stages:
+        for analysis in analyses:
+            if stage in analysis.group.comparisons:
+                comparisons.append(analysis.group.comparisons[stage])
     return comparisons
 
 
@@ -146,14 +146,14 @@ def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
     return CellResults(cell=cell, points=points, units=units, rules=rules)
 
 
-def _collect_effects(cell: Cell, findings: Sequence[Finding]) -> dict[str, EffectValue]:
+def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, EffectValue]:
     effects = {}
-    for finding in findings:
-        if cell not in finding.group.cells:
+    for analysis in analyses:
+        if cell not in analysis.group.cells:
             continue
-        for row in finding.effects([cell]):
+        for row in analysis.effects([cell]):
             text, good = row.texts[0]
-            effects[row.label] = EffectValue(text, good, finding.group.is_reference)
+            effects[row.label] = EffectValue(text, good, analysis.group.is_reference)
     return effects
 
 

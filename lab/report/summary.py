@@ -10,7 +10,7 @@ from dataclasses import replace
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
 from lab.core.model import Cell, Verdict
 from lab.report import article
-from lab.report.finding import PLACEHOLDER, SIGNS, Finding
+from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
@@ -43,11 +43,11 @@ NOT_COMPARABLE = "Results from other kinds of nodes share no table with those ab
 NOT_OWN = "You did not measure the reference results. They leave out what you measured on the same kind of node."
 
 
-def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
+def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") -> str:
     """Render the summary. ``notes`` is the content of ``notes.md``."""
-    if not findings:
+    if not analyses:
         return "# No results yet\n\nStart with `lab run --versions v1.36.5,v1.37.1`.\n"
-    first, *others = findings
+    first, *others = analyses
     # What an earlier release measured in the same environment is part of the answer.
     superseded = [other for other in others if other.group.origin == first.group.origin]
     elsewhere = others[len(superseded) :]
@@ -55,7 +55,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     if elsewhere:
         origin += f" [{OTHER_RESULTS}](#other-results) follow at the end."
     title = first.heading or first.title()
-    blocks = [
+    paragraphs = [
         f"# {escape(title)}",
         _render_subject(first),
         _render_answer(first, is_in_title=not first.heading),
@@ -63,22 +63,22 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         *_render_overview(first),
     ]
     for other in superseded:
-        blocks += _render_other(other, "##")
+        paragraphs += _render_other(other, "##")
     if advice := extract_advice(notes):
-        blocks += ["## What to do", advice]
-    blocks += _render_evidence(first, "##", with_charts=True)
+        paragraphs += ["## What to do", advice]
+    paragraphs += _render_evidence(first, "##", with_charts=True)
     if elsewhere:
-        blocks += [f"## {OTHER_RESULTS}", introduce_other_results(first, elsewhere)]
+        paragraphs += [f"## {OTHER_RESULTS}", introduce_other_results(first, elsewhere)]
     for other in elsewhere:
-        blocks += _render_other(other, "###")
+        paragraphs += _render_other(other, "###")
     if hidden := list_excluded(selection):
-        blocks.append(_collapse("Excluded attempts", [bullets(hidden)]))
+        paragraphs.append(_collapse("Excluded attempts", [bullets(hidden)]))
     if rest := remove_advice(notes):
-        blocks.append(_collapse("Notes", [rest]))
-    return escape_controls(_join_blocks(blocks)) + "\n"
+        paragraphs.append(_collapse("Notes", [rest]))
+    return escape_controls(_join_paragraphs(paragraphs)) + "\n"
 
 
-def introduce_other_results(first: Finding, others: Sequence[Finding]) -> str:
+def introduce_other_results(first: Analysis, others: Sequence[Analysis]) -> str:
     """Say why some results are apart from the first ones."""
     sentences = []
     if any(other.group.facts != first.group.facts for other in others):
@@ -88,102 +88,102 @@ def introduce_other_results(first: Finding, others: Sequence[Finding]) -> str:
     return " ".join(sentences)
 
 
-def list_charted_stages(finding: Finding) -> list[str]:
+def list_charted_stages(analysis: Analysis) -> list[str]:
     """List the stages whose chart the summary shows. It expects ``<stage>.svg`` in its folder."""
     names = []
-    for name in finding.measured_stages:
-        attempts = finding.group.comparisons[name].attempts
+    for name in analysis.measured_stages:
+        attempts = analysis.group.comparisons[name].attempts
         is_observed = any(attempt.observation is not None for attempt in attempts)
-        if finding.stages[name].chart and is_observed:
+        if analysis.stages[name].chart and is_observed:
             names.append(name)
     return names
 
 
-def _render_other(finding: Finding, level: str) -> list[str]:
-    blocks = [
-        f"{level} {escape(finding.describe_run())}",
-        _render_answer(finding, is_in_title=False),
+def _render_other(analysis: Analysis, level: str) -> list[str]:
+    paragraphs = [
+        f"{level} {escape(analysis.describe_run())}",
+        _render_answer(analysis, is_in_title=False),
     ]
-    if finding.group.is_superseded:
-        blocks.append(finding.describe_release())
-    evidence = _render_evidence(finding, f"{level}#", with_charts=False)
-    blocks += _render_overview(finding)
-    blocks.append(_collapse("The measurements behind these results", evidence))
-    return blocks
+    if analysis.group.is_superseded:
+        paragraphs.append(analysis.describe_release())
+    evidence = _render_evidence(analysis, f"{level}#", with_charts=False)
+    paragraphs += _render_overview(analysis)
+    paragraphs.append(_collapse("The measurements behind these results", evidence))
+    return paragraphs
 
 
-def _render_subject(finding: Finding) -> str:
-    subject = article.get_subject(finding.claims)
+def _render_subject(analysis: Analysis) -> str:
+    subject = article.get_subject(analysis.claims)
     return f"```yaml\n{subject}\n```" if subject else ""
 
 
-def _render_answer(finding: Finding, *, is_in_title: bool) -> str:
-    lead = _render_sentences(finding.list_lead_headlines())
+def _render_answer(analysis: Analysis, *, is_in_title: bool) -> str:
+    lead = _render_sentences(analysis.list_lead_headlines())
     if is_in_title:
         return lead
-    answer = join_sentences([finding.title()])
+    answer = join_sentences([analysis.title()])
     return f"**{escape(answer)}** {lead}".rstrip()
 
 
-def _render_overview(finding: Finding) -> list[str]:
-    cells, further_cells = split_effect_cells(finding)
-    blocks = _render_grids([_build_effects_grid(finding, cells)])
-    if further := _render_grids([_build_effects_grid(finding, further_cells)]):
-        blocks.append(_collapse(describe_further_effects(finding), further))
-    claims = [*_render_claims(finding), bullets(list_misses(finding))]
-    failures = bullets([*list_failures(finding), *list_software_differences(finding)])
-    gates = _render_sentences(explain_gates(finding.group.cells))
-    if are_claims_collapsed(finding):
-        return [*blocks, gates, failures, _collapse(finding.count(), [HOW_TO_READ, *claims])]
-    if finding.claims and finding.title() != finding.count():
-        blocks.append(f"{finding.count()}.")
-    return [*blocks, *claims, gates, failures]
+def _render_overview(analysis: Analysis) -> list[str]:
+    cells, further_cells = split_effect_cells(analysis)
+    paragraphs = _render_grids([_build_effects_grid(analysis, cells)])
+    if further := _render_grids([_build_effects_grid(analysis, further_cells)]):
+        paragraphs.append(_collapse(describe_further_effects(analysis), further))
+    claims = [*_render_claims(analysis), bullets(list_misses(analysis))]
+    failures = bullets([*list_failures(analysis), *list_software_differences(analysis)])
+    gates = _render_sentences(explain_gates(analysis.group.cells))
+    if are_claims_collapsed(analysis):
+        return [*paragraphs, gates, failures, _collapse(analysis.count(), [HOW_TO_READ, *claims])]
+    if analysis.claims and analysis.title() != analysis.count():
+        paragraphs.append(f"{analysis.count()}.")
+    return [*paragraphs, *claims, gates, failures]
 
 
-def split_effect_cells(finding: Finding) -> tuple[list[Cell], list[Cell]]:
+def split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:
     """Return the cells of the first table, and those with feature gate overrides if it has no room for them.
 
     The reference's columns follow the user's.
     """
-    if len(finding.group.cells) > MAX_EFFECT_COLUMNS and finding.plain_cells:
-        return finding.plain_cells + finding.reference_cells, finding.gated_cells
-    return finding.ordered_cells + finding.reference_cells, []
+    if len(analysis.group.cells) > MAX_EFFECT_COLUMNS and analysis.plain_cells:
+        return analysis.plain_cells + analysis.reference_cells, analysis.gated_cells
+    return analysis.ordered_cells + analysis.reference_cells, []
 
 
-def describe_further_effects(finding: Finding) -> str:
+def describe_further_effects(analysis: Analysis) -> str:
     """Return the title of the effects of the cells with feature gate overrides."""
-    return f"The same table for {name_cells(finding.gated_cells, finding.group.cells)}"
+    return f"The same table for {name_cells(analysis.gated_cells, analysis.group.cells)}"
 
 
-def _render_claims(finding: Finding) -> list[str]:
+def _render_claims(analysis: Analysis) -> list[str]:
     """Render the verdicts. If the table is too wide, the cells with feature gate overrides get their own."""
-    grid = build_claims_grid(finding)
+    grid = build_claims_grid(analysis)
     if fits_page(grid):
         return _render_grids([grid])
-    boundary = len(finding.plain_cells)
+    boundary = len(analysis.plain_cells)
     plain = replace(grid, columns=grid.columns[:boundary])
     gated = replace(grid, columns=grid.columns[boundary:])
     return _render_grids([plain, gated])
 
 
-def are_claims_collapsed(finding: Finding) -> bool:
+def are_claims_collapsed(analysis: Analysis) -> bool:
     """Return whether there are too many claims for the first screen."""
-    return len(finding.judgements()) > MAX_OPEN_CLAIMS and bool(finding.effects(finding.group.cells))
+    return len(analysis.judgements()) > MAX_OPEN_CLAIMS and bool(analysis.effects(analysis.group.cells))
 
 
-def list_failures(finding: Finding) -> list[str]:
+def list_failures(analysis: Analysis) -> list[str]:
     """List falsified and unknown claims and outdated results. Reports never collapse these."""
     lines = []
-    for remark in finding.list_remarks():
+    for remark in analysis.list_remarks():
         if remark.verdict is not Verdict.MISSED:
             lines.append(_add_label(remark.verdict, remark.text))
-    for text in finding.list_failed_stages():
+    for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
-    if suggestion := finding.suggest_missing():
+    if suggestion := analysis.suggest_missing():
         lines.append(suggestion)
-    for text in finding.doubts:
+    for text in analysis.warnings:
         lines.append(f"⚠️ {text}")
-    for text in finding.list_changes():
+    for text in analysis.list_changes():
         lines.append(f"⚠️ {text}. Measure again with `lab run --missing`")
     return lines
 
@@ -192,10 +192,10 @@ def _add_label(verdict: Verdict, text: str) -> str:
     return f"{VERDICT_LABELS[verdict]}: {text}"
 
 
-def list_software_differences(finding: Finding) -> list[str]:
+def list_software_differences(analysis: Analysis) -> list[str]:
     """List the node's software and CPU models that differ between the cells of a stage."""
     stages: dict[tuple[str, str], list[str]] = {}
-    for stage, comparison in finding.group.comparisons.items():
+    for stage, comparison in analysis.group.comparisons.items():
         for name, versions in _describe_differing_software(comparison).items():
             stages.setdefault((name, versions), []).append(stage)
     lines = []
@@ -220,51 +220,51 @@ def _describe_differing_software(comparison: Comparison) -> dict[str, str]:
     return descriptions
 
 
-def list_misses(finding: Finding) -> list[str]:
+def list_misses(analysis: Analysis) -> list[str]:
     """List the claims whose prediction was wrong but that were not falsified, after the effects that they found."""
     lines = []
-    for claim in finding.claims:
-        if effect := finding.describe_missed_effect(claim):
+    for claim in analysis.claims:
+        if effect := analysis.describe_missed_effect(claim):
             sentences = [f"`{claim.id}` missed its prediction.", effect, article.describe_same_miss(claim)]
             lines.append(" ".join(sentences).rstrip())
-    for remark in finding.list_remarks():
+    for remark in analysis.list_remarks():
         if remark.verdict is Verdict.MISSED:
             lines.append(_add_label(remark.verdict, remark.text))
     return lines
 
 
-def _render_evidence(finding: Finding, level: str, *, with_charts: bool) -> list[str]:
-    blocks = []
-    pods, later_pods = split_pod_grids(finding)
+def _render_evidence(analysis: Analysis, level: str, *, with_charts: bool) -> list[str]:
+    paragraphs = []
+    pods, later_pods = split_pod_grids(analysis)
     if pods:
-        blocks += [f"{level} Pods", *_render_grids(pods)]
-    headlines = finding.collect_other_headlines()
+        paragraphs += [f"{level} Pods", *_render_grids(pods)]
+    headlines = analysis.collect_other_headlines()
     diagnostics = []
-    for name in finding.measured_stages:
-        title = finding.stages[name].title
-        blocks += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
-        blocks += _render_grids(build_grids(finding, name))
-        if with_charts and name in list_charted_stages(finding):
-            blocks.append(f"![{title}]({name}.svg)")
-        notes = list_notes(finding, finding.group.comparisons[name])
-        blocks.append(bullets(map(protect, notes)))
-        detail_grids = build_grids(finding, name, "details") + later_pods.get(name, [])
+    for name in analysis.measured_stages:
+        title = analysis.stages[name].title
+        paragraphs += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
+        paragraphs += _render_grids(build_grids(analysis, name))
+        if with_charts and name in list_charted_stages(analysis):
+            paragraphs.append(f"![{title}]({name}.svg)")
+        notes = list_notes(analysis, analysis.group.comparisons[name])
+        paragraphs.append(bullets(map(protect, notes)))
+        detail_grids = build_grids(analysis, name, "details") + later_pods.get(name, [])
         if details := _render_grids(detail_grids):
-            blocks.append(_collapse("Details", details))
-        if tables := _render_grids(build_grids(finding, name, "diagnostics")):
+            paragraphs.append(_collapse("Details", details))
+        if tables := _render_grids(build_grids(analysis, name, "diagnostics")):
             diagnostics += [f"**{title}**", *tables]
-    blocks.append(f"{level} Diagnostics")
-    if finding.claims and not are_claims_collapsed(finding):
-        blocks.append(_collapse("How to read the verdicts", [HOW_TO_READ]))
+    paragraphs.append(f"{level} Diagnostics")
+    if analysis.claims and not are_claims_collapsed(analysis):
+        paragraphs.append(_collapse("How to read the verdicts", [HOW_TO_READ]))
     if diagnostics:
-        blocks.append(_collapse("Conditions of the measurements", diagnostics))
-    origin = [table(*build_attempts_table(finding)), bullets(list_facts(finding))]
-    return [*blocks, _collapse("Attempts and environment", origin)]
+        paragraphs.append(_collapse("Conditions of the measurements", diagnostics))
+    origin = [table(*build_attempts_table(analysis)), bullets(list_facts(analysis))]
+    return [*paragraphs, _collapse("Attempts and environment", origin)]
 
 
-def split_pod_grids(finding: Finding) -> tuple[list[Grid], dict[str, list[Grid]]]:
+def split_pod_grids(analysis: Analysis) -> tuple[list[Grid], dict[str, list[Grid]]]:
     """Return the pods of the first stage, with which the evidence begins, and those that each later stage adds."""
-    grids = {stage: [grid] for stage, grid in build_pod_grids(finding).items()}
+    grids = {stage: [grid] for stage, grid in build_pod_grids(analysis).items()}
     if not grids:
         return [], {}
     first_stage = next(iter(grids))
@@ -273,13 +273,13 @@ def split_pod_grids(finding: Finding) -> tuple[list[Grid], dict[str, list[Grid]]
 
 
 def _render_grids(grids: Iterable[Grid]) -> list[str]:
-    blocks = []
+    paragraphs = []
     for grid in grids:
         for part in split(grid):
             header, rows = part.to_text(_highlight)
             if rendered := table(header, rows):
-                blocks += [_render_sentences(part.list_captions()), rendered]
-    return blocks
+                paragraphs += [_render_sentences(part.list_captions()), rendered]
+    return paragraphs
 
 
 def _highlight(entry: Entry) -> str:
@@ -287,14 +287,14 @@ def _highlight(entry: Entry) -> str:
     return f"**{text}**" if entry.tone == "bad" else text
 
 
-def _collapse(title: str, blocks: Iterable[str]) -> str:
+def _collapse(title: str, paragraphs: Iterable[str]) -> str:
     """Wrap the non-empty blocks in a ``<details>`` element. GitHub requires the blank lines."""
     start = f"<details><summary>{html.escape(title, quote=False)}</summary>"
-    return _join_blocks([start, *blocks, "</details>"])
+    return _join_paragraphs([start, *paragraphs, "</details>"])
 
 
-def _join_blocks(blocks: Iterable[str]) -> str:
-    return "\n\n".join(block for block in blocks if block)
+def _join_paragraphs(paragraphs: Iterable[str]) -> str:
+    return "\n\n".join(paragraph for paragraph in paragraphs if paragraph)
 
 
 def _render_sentences(sentences: Iterable[str]) -> str:
@@ -317,26 +317,26 @@ def _join_lines(text: str) -> str:
     return " ".join(text.split())
 
 
-def _build_effects_grid(finding: Finding, cells: Sequence[Cell]) -> Grid:
+def _build_effects_grid(analysis: Analysis, cells: Sequence[Cell]) -> Grid:
     texts: dict[str, list[str]] = {}
-    for row in finding.effects(cells):
+    for row in analysis.effects(cells):
         label = row.label
         if label in texts:
             label += f" (row {len(texts) + 1})"
         texts[label] = [SIGNS[good] + text for text, good in row.texts]
-    return _build_overview_grid(cells, "What happens", texts, finding.name_column)
+    return _build_overview_grid(cells, "What happens", texts, analysis.name_column)
 
 
-def build_claims_grid(finding: Finding) -> Grid:
+def build_claims_grid(analysis: Analysis) -> Grid:
     """Return a grid with a row per claim and a column per version."""
-    titles = {claim.id: claim.title for claim in finding.claims}
+    titles = {claim.id: claim.title for claim in analysis.claims}
     texts = {}
-    for claim, judgements in finding.judgements().items():
+    for claim, judgements in analysis.judgements().items():
         labels = {cell: VERDICT_LABELS[judgement.verdict] for cell, judgement in judgements.items()}
         title = titles.get(claim, "no longer in CLAIM.md")
         name = f"{title} (`{claim}`)"
-        texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in finding.ordered_cells]
-    return _build_overview_grid(finding.ordered_cells, "Claim", texts, name_exactly)
+        texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in analysis.ordered_cells]
+    return _build_overview_grid(analysis.ordered_cells, "Claim", texts, name_exactly)
 
 
 def _build_overview_grid(
@@ -352,15 +352,15 @@ def _build_overview_grid(
     return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
 
 
-def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
+def list_notes(analysis: Analysis, comparison: Comparison) -> list[str]:
     """List a stage's notes and problems, followed by their versions unless they apply to all."""
-    stage = finding.stages[comparison.stage]
+    stage = analysis.stages[comparison.stage]
     by_note: dict[str, list[Cell]] = {}
     for attempt in comparison.attempts:
         notes: list[str] = []
         if attempt.observation is not None:
-            notes.extend(stage.notes(attempt.observation, finding.labels))
-        notes.extend(admission.list_notes(attempt.raw(), finding.labels))
+            notes.extend(stage.notes(attempt.observation, analysis.labels))
+        notes.extend(admission.list_notes(attempt.raw(), analysis.labels))
         if attempt.problem:
             notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):
@@ -370,25 +370,25 @@ def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
         if len(cells) == len(comparison.attempts):
             lines.append(note)
         else:
-            lines.append(f"{note} ({name_cells(cells, finding.group.cells)})")
+            lines.append(f"{note} ({name_cells(cells, analysis.group.cells)})")
     return lines
 
 
-def build_attempts_table(finding: Finding) -> Table:
+def build_attempts_table(analysis: Analysis) -> Table:
     """Return a table of the attempts behind the results."""
     rows = []
-    for stage in finding.measured_stages:
-        comparison = finding.group.comparisons[stage]
+    for stage in analysis.measured_stages:
+        comparison = analysis.group.comparisons[stage]
         for attempt in comparison.attempts:
             inputs = comparison.format_inputs(attempt)
             rows.append([stage, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
     return ["Stage", "Version", "Attempt", "Run", "Inputs"], rows
 
 
-def list_facts(finding: Finding) -> list[str]:
+def list_facts(analysis: Analysis) -> list[str]:
     """List the environment facts: first those that must match, then the informational ones."""
-    by_name = {name: [value] for name, value in finding.group.facts.items()}
-    for attempt in finding.group.attempts:
+    by_name = {name: [value] for name, value in analysis.group.facts.items()}
+    for attempt in analysis.group.attempts:
         for name, value in attempt.environment.shown.items():
             text = _format_fact(value)
             values = by_name.setdefault(name, [])

@@ -14,7 +14,7 @@ from itertools import zip_longest
 from lab import __version__
 from lab.core.model import sha256_json, sha256_text
 from lab.report import summary, summary_tables
-from lab.report.finding import Finding
+from lab.report.analysis import Analysis
 from lab.report.selection import Selection
 
 _MARKER = re.compile(r"\n<!-- node lab (?P<release>\S+), results (?P<results>\w+), text (?P<text>\w+) -->\n")
@@ -29,27 +29,27 @@ class Answer:
     text: str
 
 
-def render_marked(findings: Sequence[Finding], selection: Selection, notes: str) -> str:
+def render_marked(analyses: Sequence[Analysis], selection: Selection, notes: str) -> str:
     """Render the summary with its marker."""
-    text = summary.render(findings, selection, notes)
+    text = summary.render(analyses, selection, notes)
     digests = f"results {_hash_results(selection)}, text {_hash_text(text)}"
     return f"{text}\n<!-- node lab {__version__}, {digests} -->\n"
 
 
-def check(text: str, findings: Sequence[Finding], selection: Selection, notes: str) -> Answer:
+def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: str) -> Answer:
     """Compare the text of a summary, which is empty if there is none, with the stored results."""
     if not text:
         return _reject("is out of date")
     marker = _MARKER.search(text)
     is_own = marker is not None and marker["release"] == __version__
-    if is_own and text == render_marked(findings, selection, notes):
+    if is_own and text == render_marked(analyses, selection, notes):
         return Answer(is_current=True, text="is up to date")
-    if any(finding.doubts for finding in findings):
+    if any(analysis.warnings for analysis in analyses):
         return Answer(is_current=False, text="cannot be verified: correct the errors in the experiment's files")
     if marker:
         difference = _compare_marker(text, marker, selection, notes)
         if is_own and not difference:
-            difference = _name_first_change(text, render_marked(findings, selection, notes))
+            difference = _name_first_change(text, render_marked(analyses, selection, notes))
     elif summary_tables.is_unmarked(text):
         difference = summary_tables.find_difference(text, selection, notes)
     else:

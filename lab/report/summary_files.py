@@ -8,8 +8,8 @@ from lab.core.files import write_atomically
 from lab.core.texts import read_text
 from lab.experiment import Experiment
 from lab.report import summary_check
+from lab.report.analysis import Analysis
 from lab.report.chart_files import update_charts
-from lab.report.finding import Finding
 from lab.report.selection import Selection
 from lab.report.versions import REFERENCE
 from lab.results.reading import Reading
@@ -17,13 +17,13 @@ from lab.results.store import Store
 from lab.stages import by_name
 
 
-def write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> None:
+def write_reports(experiment: Experiment, store: Store, analyses: Sequence[Analysis], selection: Selection) -> None:
     """Write all reports to the results folder."""
-    if findings:
-        update_charts(store.root, findings[0])
+    if analyses:
+        update_charts(store.root, analyses[0])
     if upgrades := format_upgrades(selection.attempts, experiment):
         write_atomically(store.root / "upgrade.md", upgrades)
-    summary = summary_check.render_marked(findings, selection, read_notes(store))
+    summary = summary_check.render_marked(analyses, selection, read_notes(store))
     write_atomically(store.root / "summary.md", summary)
 
 

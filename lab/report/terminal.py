@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from lab.core.formatting import align
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
-from lab.report.finding import SIGNS, WORST_FIRST, Finding
+from lab.report.analysis import SIGNS, WORST_FIRST, Analysis
 from lab.report.grids import Grid, split
 from lab.report.pivot import build_grids
 from lab.report.versions import explain_gates, join_names, name_exactly
@@ -24,12 +24,12 @@ TextTable = tuple[list[str], list[list[str]]]
 """The header and the rows."""
 
 
-def build_effects_table(finding: Finding) -> TextTable:
+def build_effects_table(analysis: Analysis) -> TextTable:
     """Return header and rows. If the values leave little room for a label, put it on its own line above them."""
-    cells = finding.group.cells
+    cells = analysis.group.cells
     labels = []
     values = []
-    for effect in finding.effects(cells):
+    for effect in analysis.effects(cells):
         labels.append(strip_markup(effect.label))
         values.append([SIGNS[good] + text for text, good in effect.texts])
     versions = [name_exactly(cell) for cell in cells]
@@ -41,9 +41,9 @@ def build_effects_table(finding: Finding) -> TextTable:
     return [EFFECTS_TITLE, *versions], rows
 
 
-def build_stage_tables(finding: Finding, stage: str) -> tuple[list[TextTable], list[str]]:
+def build_stage_tables(analysis: Analysis, stage: str) -> tuple[list[TextTable], list[str]]:
     """Return header and rows of a stage's tables, split so that no word has to be broken, and their footnotes."""
-    grids = build_grids(finding, stage) + build_grids(finding, stage, "details")
+    grids = build_grids(analysis, stage) + build_grids(analysis, stage, "details")
     tables = []
     captions = []
     for grid in grids:
@@ -51,7 +51,7 @@ def build_stage_tables(finding: Finding, stage: str) -> tuple[list[TextTable], l
         for part in split(grid, _fits_terminal):
             tables.append(_to_plain_text(part))
     distinct_captions = list(dict.fromkeys(captions))
-    return tables, distinct_captions + explain_gates(finding.group.cells)
+    return tables, distinct_captions + explain_gates(analysis.group.cells)
 
 
 def _fits_terminal(grid: Grid) -> bool:
@@ -72,17 +72,17 @@ def _to_plain_text(grid: Grid) -> TextTable:
     return [strip_markup(title) for title in header], plain_rows
 
 
-def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> TextTable:
+def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bool) -> TextTable:
     """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line.
 
     The cause of a failed stage is given for its first claim only.
     """
-    labels = {cell.name: name_exactly(cell) for cell in finding.group.cells}
-    judgements = finding.judgements()
-    causes = {attempt.problem for attempt in finding.group.attempts if attempt.problem}
+    labels = {cell.name: name_exactly(cell) for cell in analysis.group.cells}
+    judgements = analysis.judgements()
+    causes = {attempt.problem for attempt in analysis.group.attempts if attempt.problem}
     shown: set[tuple[str, str, str]] = set()
     rows = []
-    for verdict, claim in product(WORST_FIRST, finding.claims):
+    for verdict, claim in product(WORST_FIRST, analysis.claims):
         versions_by_reason: dict[str, list[str]] = {}
         for cell, judgement in judgements.get(claim.id, {}).items():
             is_notable = verdict is not Verdict.HELD or judgement.warning
@@ -96,7 +96,7 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:
             title = claim.title
-            if verdict is Verdict.MISSED and (effect := finding.describe_missed_effect(claim)):
+            if verdict is Verdict.MISSED and (effect := analysis.describe_missed_effect(claim)):
                 title += f"\n{strip_markup(effect)}"
             text = "\n  ".join([title, *lines])
             rows.append([verdict.value, text])

@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.core.model import UsageError, Verdict
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import fetch_newest_patch
-from lab.results.identity import supplies
+from lab.results.identity import node_setup
 from lab.results.store import Attempt
 
 
@@ -63,7 +63,7 @@ def list_node_differences(attempt: Attempt, other: Attempt) -> list[str]:
     for name in sorted({*facts, *other_facts}):
         if facts.get(name) != other_facts.get(name):
             differences.append(f"{name} ({facts.get(name, 'none')} / {other_facts.get(name, 'none')})")
-    return differences + supplies.format_differences(supplies.read(attempt), supplies.read(other))
+    return differences + node_setup.format_differences(node_setup.read(attempt), node_setup.read(other))
 
 
 def count_steps(releases: int) -> int:

@@ -15,7 +15,7 @@ from lab.images.cache import Image
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
-from lab.results.identity import supplies
+from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Cpus, Turns
@@ -56,12 +56,12 @@ class Lab:
         """Return the identity of the attempt that a stage would store."""
         stamp = self.compute_stamp(stage, cell, options)
         identity = identify_plan(stamp, self.provider.describe_node())
-        return replace(identity, supplied=self._describe_supplies())
+        return replace(identity, setup=self._describe_setup())
 
-    def _describe_supplies(self) -> dict[str, str]:
+    def _describe_setup(self) -> dict[str, str]:
         """Return what the next node gets, provided that kube-proxy and CoreDNS can be obtained."""
         missing = self.provider.list_missing_features()
-        return supplies.describe(
+        return node_setup.describe(
             kernel_release=self.provider.describe_own_kernel(),
             kernel_lacks=missing,
             has_services=self.experiment.uses_services and kernel.KUBE_PROXY_MODULES not in missing,

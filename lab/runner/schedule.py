@@ -47,7 +47,7 @@ def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Att
             continue
         if difference.release and not plan.reuses_other_releases:
             continue
-        if difference.inputs or difference.supplied:
+        if difference.inputs or difference.setup:
             continue
         if revisions.find_revision(attempt) > revisions.CURRENT:
             continue

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.claims.blocks import find_heading
+from lab.claims.code_blocks import find_heading
 from lab.cli.new import NEW_CLAIMS
 
 

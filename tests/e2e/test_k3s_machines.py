@@ -123,7 +123,7 @@ def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps
     assert [reading.problem for reading in readings] == [""] * 5
 
 
-def test_the_full_droplet_run_gives_the_findings_of_the_article(account, run):
+def test_the_full_droplet_run_gives_the_analyses_of_the_article(account, run):
     require_version(AFFECTED)
     # The two droplets share this machine's cores.
     readings = run("--versions", f"{AFFECTED},{FIXED}", "--allow-from", "127.0.0.1", "--parallel", "1")

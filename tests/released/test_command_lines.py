@@ -225,6 +225,6 @@ def test_earlier_options_keep_their_meaning(received_args):
     assert received_args["check"] is True
 
 
-def test_findings_as_sarif_are_written_as_in_the_documented_ci_job(capfd):
+def test_analyses_as_sarif_are_written_as_in_the_documented_ci_job(capfd):
     assert main(["scan", "--sarif", str(ROOT / "tests" / "charts.yaml")]) in (0, 1)
     assert json.loads(capfd.readouterr().out)["version"] == "2.1.0"

@@ -9,7 +9,7 @@ import pytest
 from lab.claims import history
 from lab.experiment import Experiment
 from lab.report import page, summary, terminal
-from lab.report.finding import build_findings, format_answer
+from lab.report.analysis import build_analyses, format_answer
 from lab.report.grids import split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
@@ -29,19 +29,19 @@ def readings():
 
 def find(readings):
     claims = history.read(ROOT / "CLAIM.md").claims
-    return build_findings(group_attempts(readings, EXPERIMENT), claims, EXPERIMENT)[0]
+    return build_analyses(group_attempts(readings, EXPERIMENT), claims, EXPERIMENT)[0]
 
 
-def columns_of(finding, stage, section="main"):
-    header, rows = build_grids(finding, stage, section)[0].to_text()
+def columns_of(analysis, stage, section="main"):
+    header, rows = build_grids(analysis, stage, section)[0].to_text()
     columns = {}
     for index, title in enumerate(header):
         columns[title] = {row[0]: row[index] for row in rows}
     return columns
 
 
-def list_highlighted(finding, stage):
-    [grid] = build_grids(finding, stage)
+def list_highlighted(analysis, stage):
+    [grid] = build_grids(analysis, stage)
     highlighted = set()
     for column in grid.columns:
         for row, entry in column.entries.items():
@@ -93,9 +93,9 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
 
 
 def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):
-    finding = find(readings)
-    columns = {title: list(column.values()) for title, column in columns_of(finding, "eviction").items()}
-    details = {title: list(column.values()) for title, column in columns_of(finding, "eviction", "details").items()}
+    analysis = find(readings)
+    columns = {title: list(column.values()) for title, column in columns_of(analysis, "eviction").items()}
+    details = {title: list(column.values()) for title, column in columns_of(analysis, "eviction", "details").items()}
 
     assert columns["Memory request"] == ["0 MiB", *["256 MiB"] * 4]
     assert columns["Memory usage"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
@@ -135,8 +135,8 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
         "meshed": dataclasses.replace(plain, containers=meshed_containers),
     }
     observation = dataclasses.replace(reading.observation, pods=pods)
-    finding = find([dataclasses.replace(reading, observation=observation)])
-    _, rows = build_grids(finding, "kernel")[0].to_text()
+    analysis = find([dataclasses.replace(reading, observation=observation)])
+    _, rows = build_grids(analysis, "kernel")[0].to_text()
 
     assert [row for row in rows if "oom_score_adj" in row[0]] == [
         ["container app oom_score_adj", "-997", "969"],
@@ -145,8 +145,8 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
 
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
-    finding = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
-    assert build_grids(finding, "kernel")[0].list_captions() == ["These values apply to 1.36"]
+    analysis = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
+    assert build_grids(analysis, "kernel")[0].list_captions() == ["These values apply to 1.36"]
 
 
 def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):
@@ -211,10 +211,10 @@ def split_controls(grid, weight):
 
 @pytest.mark.parametrize("render", [summary.render, page.render], ids=["Markdown", "HTML"])
 def test_only_reports_about_the_article_show_its_yaml(readings, render):
-    finding = find(readings)
+    analysis = find(readings)
     selection = select(readings, EXPERIMENT)
-    assert "spec:\n  resources: {}" in render([finding], selection)
-    other = replace(finding, claims=[replace(claim, when="True") for claim in finding.claims])
+    assert "spec:\n  resources: {}" in render([analysis], selection)
+    other = replace(analysis, claims=[replace(claim, when="True") for claim in analysis.claims])
     text = render([other], selection)
     assert "spec:\n  resources: {}" not in text
     assert "The article missed" not in text

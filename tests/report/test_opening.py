@@ -8,7 +8,7 @@ from lab.claims import history
 from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import summary, terminal
-from lab.report.finding import build_findings, format_answer
+from lab.report.analysis import build_analyses, format_answer
 from lab.report.opening import format_opening
 from lab.report.selection import group_attempts
 from lab.results.reading import read_all
@@ -32,7 +32,7 @@ def readings():
 
 def find(readings, *labels, claims=CLAIMS.claims):
     chosen = [reading for reading in readings if reading.cell.label in labels]
-    return build_findings(group_attempts(chosen, EXPERIMENT), claims, EXPERIMENT)[0]
+    return build_analyses(group_attempts(chosen, EXPERIMENT), claims, EXPERIMENT)[0]
 
 
 def change(readings, label, claim, verdict, **values):
@@ -54,8 +54,8 @@ def test_it_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
 
 @pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED]], ids=len)
 def test_it_otherwise_opens_like_the_summary(readings, labels):
-    finding = find(readings, *labels)
-    assert format_opening(finding) == format_answer(finding)
+    analysis = find(readings, *labels)
+    assert format_opening(analysis) == format_answer(analysis)
 
 
 @pytest.mark.parametrize(("verdict", "ratio"), [(Verdict.MISSED, 0.74), (Verdict.FALSIFIED, 0.12)])
@@ -69,26 +69,26 @@ def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, ver
 
 def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
     changed = change(readings, AFFECTED, "class-empty-block", Verdict.FALSIFIED)
-    finding = find(changed, AFFECTED, FIXED)
-    assert finding.collect_headlines()["kernel"][0].startswith("On 1.34")
-    assert "1.34" in format_opening(finding)
-    assert "1.37" not in format_opening(finding)
+    analysis = find(changed, AFFECTED, FIXED)
+    assert analysis.collect_headlines()["kernel"][0].startswith("On 1.34")
+    assert "1.34" in format_opening(analysis)
+    assert "1.37" not in format_opening(analysis)
 
 
 def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readings):
-    finding = find(readings, "v1.36.5", FIX_OFF)
-    _, rows = terminal.build_verdicts_table(finding, with_held=False, with_values=False)
+    analysis = find(readings, "v1.36.5", FIX_OFF)
+    _, rows = terminal.build_verdicts_table(analysis, with_held=False, with_values=False)
 
     assert "The effect is there: 11% on v1.36.5; " in rows[0][1]
     assert "v1.36.5: predicted ratio < 0.10" in rows[0][1]
-    assert "The article missed the same prediction" in summary.list_misses(finding)[0]
-    assert "only a fraction of the CPU" in finding.collect_headlines()["cpu"][0]
+    assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
+    assert "only a fraction of the CPU" in analysis.collect_headlines()["cpu"][0]
 
 
 def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     [original] = [claim for claim in CLAIMS.claims if claim.id == "cpu-starved"]
     claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
-    finding = find(readings, "v1.36.5", claims=[claim])
+    analysis = find(readings, "v1.36.5", claims=[claim])
 
-    assert finding.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
-    assert finding.collect_headlines() == {}
+    assert analysis.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
+    assert analysis.collect_headlines() == {}

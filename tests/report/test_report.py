@@ -23,7 +23,7 @@ from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import ci, diff, export, page, pictures, summary, terminal
-from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
+from lab.report.analysis import Analysis, build_analyses, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
 from lab.report.side_names import load_sides
@@ -79,9 +79,9 @@ def select(attempts):
     return select_for(attempts, EXPERIMENT)
 
 
-def build_finding(*attempts: Reading, text: str | None = None) -> Finding:
+def build_analysis(*attempts: Reading, text: str | None = None) -> Analysis:
     known = claims() if text is None else parse_claims(text)
-    return Finding(group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS)
+    return Analysis(group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS)
 
 
 def with_verdict(reading: Reading, claim: str, verdict: Verdict, reason: str = "changed") -> Reading:
@@ -161,7 +161,7 @@ LATER = {"started": "2026-12-18T09:30:00+00:00", "run_id": "later", "number": 2}
 
 def render_all(report, *attempts: Reading, heading: str = "") -> str:
     selection = select(attempts)
-    return report.render(build_findings(selection.groups, claims(), EXPERIMENT, heading), selection)
+    return report.render(build_analyses(selection.groups, claims(), EXPERIMENT, heading), selection)
 
 
 @pytest.mark.parametrize("report", [summary, page])
@@ -226,18 +226,18 @@ def test_claims_stand_above_the_pods_and_the_tables(report):
 
 
 def test_the_title_names_the_versions_with_evidence():
-    assert "On Kubernetes 1.34 an empty" in build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
-    assert "On Kubernetes" not in build_finding(attempt(AFTER, "class")).title()
+    assert "On Kubernetes 1.34 an empty" in build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
+    assert "On Kubernetes" not in build_analysis(attempt(AFTER, "class")).title()
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FALSIFIED, Verdict.UNKNOWN])
 def test_no_headline_without_its_evidence(verdict):
     broken = with_verdict(attempt(BEFORE, "class"), "class-empty-block", verdict)
-    finding = build_finding(broken, attempt(AFTER, "class"))
-    assert "BestEffort" not in finding.title()
-    assert "class-empty-block" in finding.list_remarks()[0][1]
-    assert f"1 {verdict.value.lower()}" in finding.count()
-    assert f"1 {verdict.value.lower()}" in format_conclusion(finding)
+    analysis = build_analysis(broken, attempt(AFTER, "class"))
+    assert "BestEffort" not in analysis.title()
+    assert "class-empty-block" in analysis.list_remarks()[0][1]
+    assert f"1 {verdict.value.lower()}" in analysis.count()
+    assert f"1 {verdict.value.lower()}" in format_conclusion(analysis)
 
 
 @pytest.mark.parametrize(
@@ -248,8 +248,8 @@ def test_version_ranges_are_formatted(minor_versions, text):
 
 
 def test_effects_are_good_bad_or_not_measured_and_never_guessed():
-    finding = build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota"))
-    rows = {row.stage: row.texts for row in finding.effects(finding.plain_cells)}
+    analysis = build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota"))
+    rows = {row.stage: row.texts for row in analysis.effects(analysis.plain_cells)}
     assert rows == {
         "class": [("BestEffort", False), ("Burstable", True)],
         "quota": [("not measured", None), ("admits it", True)],
@@ -258,8 +258,8 @@ def test_effects_are_good_bad_or_not_measured_and_never_guessed():
 
 def test_without_effects_the_overview_shows_the_observations():
     text = "```yaml\nid: one\nstage: class\ntitle: One\nwhen: 'True'\npredict: agree\nfalsify: not agree\n```"
-    finding = build_finding(attempt(BEFORE, "class", claims_text=text), text=text)
-    first, *_ = summary.render([finding], select([])).split("<details>")
+    analysis = build_analysis(attempt(BEFORE, "class", claims_text=text), text=text)
+    first, *_ = summary.render([analysis], select([])).split("<details>")
     assert first.startswith("# 1 claim: 1 held")
     assert "| v1.34.12" in first
 
@@ -315,7 +315,7 @@ class Links(HTMLParser):
 )
 def test_every_number_on_the_page_links_to_its_raw_line(version, stage):
     reading = attempt(version, stage)
-    read = Links(page.render([build_finding(reading)], select([reading])))
+    read = Links(page.render([build_analysis(reading)], select([reading])))
     assert not read.tags & {"script", "link", "iframe", "img"}
     assert {target for target, _ in read.links} <= {f"#{anchor}" for anchor in read.lines}
     raw_lines = {target: text for target, text in read.links if "-raw-" in target}
@@ -328,7 +328,7 @@ def test_every_number_on_the_page_links_to_its_raw_line(version, stage):
 
 def test_node_output_is_escaped_in_html():
     reading = with_verdict(attempt(BEFORE, "class"), "class-empty-block", Verdict.UNKNOWN, "<script>alert(1)</script>")
-    assert "<script" not in page.render([build_finding(reading)], select([reading]), notes="<script>alert(2)</script>")
+    assert "<script" not in page.render([build_analysis(reading)], select([reading]), notes="<script>alert(2)</script>")
 
 
 # --- diffs and exports ------------------------------------------------------------------------------------------------
@@ -367,13 +367,13 @@ def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected)
 
 
 def test_a_diff_starts_with_a_summary_of_effects():
-    findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
-    sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: findings)
+    analyses = [build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
+    sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: analyses)
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
     assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
-        load_sides(["1.33"], Path("results"), lambda folder: findings)
+        load_sides(["1.33"], Path("results"), lambda folder: analyses)
 
 
 def test_published_numbers_refer_to_measured_quantities():
@@ -421,7 +421,7 @@ def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
         ("class-views-agree", "MISSED"),
     ):
         reading = with_verdict(reading, claim, Verdict(verdict), "a node said \x1b[31m")
-    root = ElementTree.fromstring(ci.render_junit([build_finding(reading)]))
+    root = ElementTree.fromstring(ci.render_junit([build_analysis(reading)]))
     kinds = {case.get("name"): case[0].tag for case in root.iter("testcase")}
     assert kinds["class-empty-block"] == "failure"
     assert kinds["class-controls"] == "error"
@@ -433,14 +433,14 @@ def test_a_cell_with_a_changed_feature_gate_is_named_in_words():
     gated = Cell(distro="upstream", version=AFTER, gates=(Gate.parse("PodLevelResourcesFixKubeletQOSClass=false"),))
     readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated, extra={REVISION: CURRENT})]
     for report in (summary, page):
-        text = report.render([build_finding(*readings)], select(readings))
+        text = report.render([build_analysis(*readings)], select(readings))
         assert "v1.37.1, fix off" in text
         assert "means the feature gate PodLevelResourcesFixKubeletQOSClass=false" in text
         assert "†" not in text
 
 
 def test_a_quick_run_shows_the_observations_of_each_stage():
-    [(header, rows)], _ = terminal.build_stage_tables(build_finding(attempt("v1.37.1", "class")), "class")
+    [(header, rows)], _ = terminal.build_stage_tables(build_analysis(attempt("v1.37.1", "class")), "class")
 
     assert header == ["Pod", "status.qosClass\n1.37"]
     assert ["no requests", "BestEffort"] in rows
@@ -466,17 +466,17 @@ headline: A pod that asks for nothing is BestEffort
 @pytest.mark.parametrize("verdict", [Verdict.UNKNOWN, Verdict.FALSIFIED, Verdict.MISSED])
 def test_a_failure_on_one_version_is_not_hidden_by_another(verdict):
     both = [attempt(version, "class", claims_text=ONE_CLAIM) for version in (BEFORE, AFTER)]
-    assert build_finding(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
+    assert build_analysis(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
 
-    finding = build_finding(both[0], with_verdict(both[1], "be-is-best-effort", verdict), text=ONE_CLAIM)
-    assert finding.count() == finding.title()
-    assert f"1 {verdict.value.lower()}" in finding.count()
+    analysis = build_analysis(both[0], with_verdict(both[1], "be-is-best-effort", verdict), text=ONE_CLAIM)
+    assert analysis.count() == analysis.title()
+    assert f"1 {verdict.value.lower()}" in analysis.count()
 
 
 def test_the_overview_shows_failed_claims_and_advice():
     failed = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.FALSIFIED)
     text = summary.render(
-        [build_finding(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n"
+        [build_analysis(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n"
     )
     first, _, folded = text.partition("<details>")
 
@@ -498,7 +498,7 @@ def test_repetitions_are_distinguished_in_the_table_of_values():
 def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
     sides = [
-        load_sides(["1.34"], tmp_path, lambda _, reading=reading: [build_finding(reading)])[0]
+        load_sides(["1.34"], tmp_path, lambda _, reading=reading: [build_analysis(reading)])[0]
         for reading in (alone, shared)
     ]
 
@@ -506,28 +506,28 @@ def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
 
 
 def test_a_diff_lists_every_changed_setting():
-    findings = [build_finding(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
-    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
+    analyses = [build_analysis(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: analyses)
     rows = diff.compare(*sides).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
 
 def test_a_stage_without_an_observation_shows_its_problem():
     failed = attempt(BEFORE, "class", observation=None, view=None, problem="timed out")
-    finding = build_finding(failed)
+    analysis = build_analysis(failed)
     selection = select([failed])
-    assert "timed out" in summary.render([finding], selection)
-    assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
+    assert "timed out" in summary.render([analysis], selection)
+    assert page.build_values_table(analysis, analysis.group.comparisons["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
-    assert load_sides([BEFORE], Path("results"), lambda _: [finding])[0].cells[0].points == {}
+    assert load_sides([BEFORE], Path("results"), lambda _: [analysis])[0].cells[0].points == {}
 
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
 def test_names_are_escaped_in_markdown_and_html(name):
     reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.UNKNOWN, name)
-    text = summary.render([dataclasses.replace(build_finding(reading), labels={"be": name})], select([reading]))
+    text = summary.render([dataclasses.replace(build_analysis(reading), labels={"be": name})], select([reading]))
     assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
-    html = page.render([build_finding(reading)], select([reading]))
+    html = page.render([build_analysis(reading)], select([reading]))
     assert not Links(html).tags & {"b", "img"}
     assert "\x1b" not in text + html
 
@@ -547,8 +547,8 @@ def test_csv_escapes_names_but_not_numbers(name, written):
 def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
-    finding = build_finding(*read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md")))
-    console.show_table(*terminal.build_effects_table(finding))
+    analysis = build_analysis(*read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md")))
+    console.show_table(*terminal.build_effects_table(analysis))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
@@ -561,11 +561,11 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
         attempt(version, "class", environment=Environment(must_agree=LOCAL, shown=facts))
         for version, facts in ((BEFORE, {"runc": "1.3.6"}), (AFTER, shown))
     ]
-    findings = [build_finding(*attempts)]
-    assert len(findings[0].group.cells) == 2
+    analyses = [build_analysis(*attempts)]
+    assert len(analyses[0].group.cells) == 2
     for report in (summary, page):
-        assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
-    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
+        assert ("runc differs between columns" in report.render(analyses, select(attempts), "")) is differs
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: analyses)
     expected = ["runc (1.3.6 / 1.4.0)"] if differs else []
     assert diff.compare(*sides).inputs() == expected
 
@@ -580,12 +580,12 @@ def test_headlines_and_effect_labels_are_escaped(text):
     )
     claims_text = claim + claim.replace("id: be-is", "id: again")
     reading = attempt(BEFORE, "class", claims_text=claims_text)
-    finding = dataclasses.replace(build_finding(reading, text=claims_text), labels={"be": text})
-    rendered = MarkdownIt().enable("table").render(summary.render([finding], select([reading])))
+    analysis = dataclasses.replace(build_analysis(reading, text=claims_text), labels={"be": text})
+    rendered = MarkdownIt().enable("table").render(summary.render([analysis], select([reading])))
     assert not Links(rendered).tags & {"a", "img", "pre", "blockquote", "ol"}
     assert rendered.count("<h1>") == 1
     assert rendered.count("<details>") == rendered.count("</details>")
-    html = page.render([finding], select([reading]))
+    html = page.render([analysis], select([reading]))
     assert "img" not in Links(html).tags
     assert all(target.startswith("#") for target, _ in Links(html).links)
     if "`" not in text:
@@ -601,13 +601,13 @@ def render_text(markdown: str) -> str:
 
 def test_a_reason_is_literal_in_markdown_and_html():
     reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.FALSIFIED, OUTPUT)
-    assert OUTPUT in render_text(summary.render([build_finding(reading)], select([reading])))
-    assert OUTPUT in unescape(page.render([build_finding(reading)], select([reading])))
+    assert OUTPUT in render_text(summary.render([build_analysis(reading)], select([reading])))
+    assert OUTPUT in unescape(page.render([build_analysis(reading)], select([reading])))
 
 
 def test_a_problem_is_literal_among_the_failures_and_the_notes():
     reading = attempt(BEFORE, "class", problem=OUTPUT)
-    text = render_text(summary.render([build_finding(reading)], select([reading])))
+    text = render_text(summary.render([build_analysis(reading)], select([reading])))
     assert f"failed on {BEFORE}: {OUTPUT}" in text
     assert f"problem: {OUTPUT}" in text
 
@@ -616,16 +616,16 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     show = json.dumps("'**a** `b`' if minor == 34 else '~~c~~'")
     claim = ONE_CLAIM.replace("is BestEffort", f"is BestEffort\neffect: {{label: value, show: {show}}}", 1)
     readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
-    findings = [build_finding(*readings, text=claim)]
-    sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: findings)
-    for markdown in (summary.render(findings, select(readings)), diff.render(diff.compare(*sides), LABELS)):
+    analyses = [build_analysis(*readings, text=claim)]
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: analyses)
+    for markdown in (summary.render(analyses, select(readings)), diff.render(diff.compare(*sides), LABELS)):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)
 
 
 def test_control_characters_in_labels_leave_the_svg_files_well_formed():
-    finding = dataclasses.replace(
-        build_finding(attempt("v1.36.5", "cpu"), attempt(AFTER, "quota")), labels={"be": "\x1b", "cpu-ctl": "\x1b"}
+    analysis = dataclasses.replace(
+        build_analysis(attempt("v1.36.5", "cpu"), attempt(AFTER, "quota")), labels={"be": "\x1b", "cpu-ctl": "\x1b"}
     )
-    for name, data in pictures.render_files(finding).items():
+    for name, data in pictures.render_files(analysis).items():
         assert name.endswith(".png") or ElementTree.fromstring(data).tag.endswith("svg")

@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.model import ResultsError, Stamp
 from lab.experiment import Experiment
-from lab.report.finding import build_findings
+from lab.report.analysis import build_analyses
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import REVISION, SOURCES, list_missed_changes
 from lab.results.identity.stored import identify, list_changes
@@ -61,7 +61,7 @@ def test_only_an_attempt_that_a_change_affects_gets_its_own_table(make_lab, tmp_
     assert list_changes(old, lab.experiment) == ()
     if change and release == "80304d0":
         assert [list_places(group.attempts) for group in groups] == [[new.place], [old.place]]
-        assert f"`{change}`" in build_findings(groups, (), lab.experiment)[1].describe_release()
+        assert f"`{change}`" in build_analyses(groups, (), lab.experiment)[1].describe_release()
         assert len({group.comparisons["steps"].format_inputs(group.attempts[0]) for group in groups}) == 2
     else:
         assert [list_places(group.attempts) for group in groups] == [[old.place, new.place]]

@@ -1,7 +1,7 @@
 """Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
 
 Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
-what the lab supplied to the node (:mod:`.supplies`), or only in the lab's release: its node scripts, its
+what the lab supplied to the node (:mod:`.node_setup`), or only in the lab's release: its node scripts, its
 constants, how it renders a pod, or what a step does.
 
 For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
@@ -46,9 +46,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import Stamp
-from lab.results.identity import supplies
+from lab.results.identity import node_setup
+from lab.results.identity.node_setup import NodeSetup
 from lab.results.identity.revisions import Change
-from lab.results.identity.supplies import Supplies
 
 RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 """Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
@@ -71,7 +71,7 @@ class Identity:
     environment: Mapping[str, str | None]
     stamp: Stamp
     settings: Mapping[str, Any]
-    supplied: Supplies = field(default_factory=dict)
+    setup: NodeSetup = field(default_factory=dict)
     missed_changes: tuple[Change, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
@@ -85,7 +85,7 @@ class Difference:
 
     inputs: tuple[str, ...]
     environment: tuple[str, ...]
-    supplied: tuple[str, ...] = ()
+    setup: tuple[str, ...] = ()
     release: tuple[str, ...]
 
 
@@ -106,7 +106,7 @@ def compare(attempt: Identity, other: Identity) -> Difference:
     return Difference(
         inputs=tuple(inputs),
         environment=tuple(facts),
-        supplied=supplies.list_differing(attempt.supplied, other.supplied),
+        setup=node_setup.list_differing(attempt.setup, other.setup),
         release=tuple(release),
     )
 

@@ -11,7 +11,7 @@ from lab.core.model import LabError, Stamp
 from lab.experiment import HELPERS, Experiment, upgrade_path
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
-from lab.results.identity import earlier, recorded, supplies
+from lab.results.identity import earlier, node_setup, recorded
 from lab.results.identity.compare import RUN_INPUTS, Identity, compare, identify_plan
 from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
@@ -51,7 +51,7 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
         environment=identity.environment,
         stamp=mark_changes(identity.stamp, missed_changes),
         settings=identity.settings or earlier.recover_settings(attempt, empty),
-        supplied=supplies.read(attempt),
+        setup=node_setup.read(attempt),
         missed_changes=missed_changes,
         is_legacy=attempt.claim_digests is None,
         is_edited=True,
@@ -75,7 +75,7 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
         environment=identity.environment,
         stamp=mark_changes(identity.stamp, missed_changes),
         settings=identity.settings or earlier.recover_settings(attempt, experiment),
-        supplied=supplies.read(attempt),
+        setup=node_setup.read(attempt),
         missed_changes=missed_changes,
         is_legacy=attempt.claim_digests is None,
         is_edited=not earlier.has_digests(stored, manifests),

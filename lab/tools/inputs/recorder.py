@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 _MISSING_DEPENDENCY = re.compile("missing in charts/|dependenc")
 
 
-class Ledger:
+class Recorder:
     """The ``entries`` of a subcommand, in input order. Objects outside of the selected namespace get none."""
 
     def __init__(

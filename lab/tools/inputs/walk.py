@@ -34,7 +34,7 @@ from lab.tools.helm import charts
 from lab.tools.helm.known_charts import Charts
 from lab.tools.inputs.fields import find_unknown_fields
 from lab.tools.inputs.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
-from lab.tools.inputs.recorder import Ledger
+from lab.tools.inputs.recorder import Recorder
 from lab.tools.inputs.scope import Placement, Scopes
 from lab.tools.kustomize.kustomizations import Kustomizations
 
@@ -86,7 +86,7 @@ class Walker:
 
             self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
-        self.ledger = Ledger(
+        self.recorder = Recorder(
             subcommand,
             paths,
             known_charts=self.charts,
@@ -106,23 +106,23 @@ class Walker:
                 yield from self._open_file(path, named=named)
         for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
-                self.ledger.add_folder(folder)
+                self.recorder.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
-            self.ledger.add_kustomization(root)
+            self.recorder.add_kustomization(root)
         self._skip_sources()
-        self.ledger.update_releases()
+        self.recorder.update_releases()
 
     @property
     def unevaluated(self) -> Collection[Unevaluated]:
         """What was not evaluated so far."""
-        return self.ledger.entries
+        return self.recorder.entries
 
     def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
         """Yield the text of a file, or record why it has none."""
         file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
         is_expected = named or file.lower().endswith(SUFFIXES)
         if not is_expected and file.lower().endswith(_ARCHIVES):
-            self.ledger.add_file(file, UnevaluatedReason.ARCHIVE)
+            self.recorder.add_file(file, UnevaluatedReason.ARCHIVE)
             return
         if is_expected and not named and is_special_file(path):
             self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
@@ -140,16 +140,16 @@ class Walker:
             self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
             return
         if os.path.basename(file) == charts.CHART_FILE:
-            self.ledger.add_file(file, UnevaluatedReason.CHART)
+            self.recorder.add_file(file, UnevaluatedReason.CHART)
         yield Source(text, file, named)
 
     def _open_rendered(self) -> Iterator[Source]:
         units = self.rendering.units if self.rendering else []
         for unit in units:
             if unit.error and unit.is_chart:
-                self.ledger.add_chart(unit.root)
+                self.recorder.add_chart(unit.root)
             elif unit.error:
-                self.ledger.add_kustomization(unit.root)
+                self.recorder.add_kustomization(unit.root)
             if unit.is_chart and unit.outputs:
                 yield from self._open_chart(unit)
             else:
@@ -164,11 +164,11 @@ class Walker:
         omitted = {id(text) for source in excluded for text in unit.by_source.get(source, ())}
         for file, texts in unit.outputs.items():
             yield from (Source(text, file) for text in texts if id(text) not in omitted)
-        command = self.ledger.format_rendering(unit.root, "--values=VALUES.yaml")
+        command = self.recorder.format_rendering(unit.root, "--values=VALUES.yaml")
         for entry in accounting.describe(templates, unit.by_source, excluded, command):
             # The input may be only a part of the chart.
             if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
-                self.ledger.add(entry)
+                self.recorder.add(entry)
 
     def is_listed(self, file: str) -> bool:
         """Return whether a file is a part of the input."""
@@ -178,12 +178,12 @@ class Walker:
         """A GitRepository of Flux may come after the objects that refer to it."""
         for item, sources in self._sources:
             if not all(self._repositories.is_in_input(source, item.file) for source in sources):
-                self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
+                self.recorder.add_object(item, UnevaluatedReason.REPOSITORY)
             elif any(is_customized(source, item.file) for source in sources):
-                self.ledger.add_object(item, UnevaluatedReason.OVERRIDES)
-        for entry in list(self.ledger.entries):
+                self.recorder.add_object(item, UnevaluatedReason.OVERRIDES)
+        for entry in list(self.recorder.entries):
             if entry.reason is UnevaluatedReason.COMPONENT and self._repositories.is_component(entry.file):
-                del self.ledger.entries[entry]
+                del self.recorder.entries[entry]
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
@@ -212,11 +212,11 @@ class Walker:
         if fragments.is_test(file) and not self._is_named(file):
             self.omissions.tests[file] = None
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
-            self.ledger.add_file(file, UnevaluatedReason.CODE)
+            self.recorder.add_file(file, UnevaluatedReason.CODE)
         elif not file.lower().endswith(SUFFIXES) and not file.endswith(".jsonnet") and _is_plain_manifest(text):
-            self.ledger.add_file(file, UnevaluatedReason.UNNAMED)
+            self.recorder.add_file(file, UnevaluatedReason.UNNAMED)
         else:
-            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
 
     def _is_named(self, file: str) -> bool:
         listed = self._listing.files.get(identify_file(file))
@@ -229,7 +229,7 @@ class Walker:
     def skip_template_text(self, text: str, file: str) -> None:
         """Record a part of a file that is a template, unless it cannot contain a pod."""
         if self.is_chart_template(file) or _may_contain_pod(text):
-            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
 
     def is_unrendered(self, problem: Problem, source: Source) -> bool:
         """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
@@ -249,7 +249,7 @@ class Walker:
         problem = replace(problem, harmless=not (source.named or may_have_pod))
         if problem.harmless and is_relevant and any(kind in document for kind in NAMESPACED_KINDS):
             # It has no pod, but may change one.
-            self.ledger.add_file(source.file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(source.file, UnevaluatedReason.UNRENDERED)
         if problem.harmless:
             self.omissions.unparsed.add(source.file)
         last = self.problems[-1] if self.problems else None
@@ -304,10 +304,10 @@ class Walker:
         if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
             if matches or fragments.mentions_pods(obj):
                 for root in self._kustomizations.list_roots(folder):
-                    self.ledger.add_kustomization(root)
+                    self.recorder.add_kustomization(root)
             return []
         if kind == "Kustomization":
-            self.ledger.flux.add(obj, item.file)
+            self.recorder.flux.add(obj, item.file)
         elif kind == "GitRepository":
             self._repositories.add(obj)
         elif kind is None and fragments.is_api_description(obj):
@@ -321,7 +321,7 @@ class Walker:
             # An API server has validated it, and a cluster has many.
             return list(matches)
         if not matches and fragments.affects_admission(obj, kind):
-            self.ledger.add_object(item, UnevaluatedReason.ADMISSION)
+            self.recorder.add_object(item, UnevaluatedReason.ADMISSION)
             return []
         whole = []
         if kind and kind not in fragments.HELM_RELEASE_KINDS:
@@ -330,10 +330,10 @@ class Walker:
         # `lab why` and `lab try` reject such a workload instead.
         if is_evaluated or not whole:
             for path, message in unknown:
-                self.ledger.add_field(item, item.line(path), message)
+                self.recorder.add_field(item, item.line(path), message)
         sources = self._repositories.add_sources(obj, item.file)
         if kind in fragments.HELM_RELEASE_KINDS:
-            self.ledger.add_release(item)
+            self.recorder.add_release(item)
         elif not is_context and not unknown:
             has_patches = len(whole) < len(matches)
             is_fragment = has_patches or (not matches and fragments.mentions_pods(obj))
@@ -352,10 +352,10 @@ class Walker:
         """Record an object that leads to pods without describing them completely."""
         may_be_values = "apiVersion" not in item.value and not is_rendered
         if may_be_values and self.charts.find(os.path.dirname(item.file)):
-            self.ledger.add_file(item.file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(item.file, UnevaluatedReason.UNRENDERED)
         elif not is_evaluated:
             reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
-            self.ledger.add_object(item, reason)
+            self.recorder.add_object(item, reason)
 
     def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
         for inclusion in self._kustomizations.find_inclusions(item.file):
@@ -363,7 +363,7 @@ class Walker:
                 continue
             name = str(get_mapping(item.value, "metadata").get("name"))
             if any(patch.matches(kind, name) for patch in inclusion.patches):
-                self.ledger.add_kustomization(inclusion.root)
+                self.recorder.add_kustomization(inclusion.root)
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """See :meth:`lab.tools.inputs.scope.Scopes.place`."""
@@ -381,12 +381,12 @@ class Walker:
         for obj in self.scopes.objects:
             if id(obj) in self._reached:
                 if obj["kind"] in unapplied:
-                    self.ledger.add_unapplied(obj, command)
+                    self.recorder.add_unapplied(obj, command)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
                 inclusions = self._kustomizations.find_inclusions(obj.file)
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
                 if self._has_pod_without_namespace or not has_namespace:
-                    self.ledger.add_unplaced(obj)
+                    self.recorder.add_unplaced(obj)
 
 
 def _get_kind(item: Item) -> str | None:

@@ -169,7 +169,7 @@ class Scan:
         self._walker.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
-            self._walker.ledger.add(entry)
+            self._walker.recorder.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -259,7 +259,7 @@ class Scan:
                 continue
             for error in find_field_errors(workload.spec):
                 line = item.line((*workload.path, *error.path))
-                self._walker.ledger.add_field(item, line, error.text)
+                self._walker.recorder.add_field(item, line, error.text)
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""

@@ -111,7 +111,7 @@ class RenderedFindings:
         self._report.diagnoses = kept
         for entry in entries:
             if isinstance(entry, Unevaluated):
-                self._walker.ledger.add(entry)
+                self._walker.recorder.add(entry)
             elif entry.location not in decided:
                 kept.append(adjust_to_cluster(entry, self._report.minor))
 

@@ -9,9 +9,9 @@ from functools import partial
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.container_logs import Instance
 from lab.observe.containers import ContainerRecord, Run, count_restarts, find_slowdown, select_events
-from lab.observe.delays import find_delays
 from lab.observe.pods import Container, ListedPod
 from lab.observe.starvation import Starvation, Waits
+from lab.observe.starved_containers import find_delays
 from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 

@@ -13,13 +13,13 @@ from lab.core.partial_text import TextReader
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.container_logs import ContainerLog
 from lab.observe.containers import Run, count_restarts, find_slowdown, select_events
-from lab.observe.delays import find_delays
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 from lab.observe.starvation import Starvation, Waits
+from lab.observe.starved_containers import find_delays
 from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes

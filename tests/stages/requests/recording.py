@@ -18,10 +18,10 @@ from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from tests.conftest import ROOT
 from tests.stages.requests.cluster import FakeCluster
+from tests.stages.requests.history import Entry
 from tests.stages.requests.host import RecordingHost
 from tests.stages.requests.installation import SCRIPTS, install, redirect_to
 from tests.stages.requests.journal import describe_coverage
-from tests.stages.requests.ledger import Entry
 from tests.stages.requests.scenarios import Scenario
 from tests.stages.requests.transcript import collapse_polls, compute_digest
 
@@ -29,7 +29,7 @@ OPTIONS = Options(reps=2)
 
 
 def record(scenario: Scenario, folder: Path) -> tuple[str, Entry]:
-    """Return the transcript of a scenario and its entry for the ledger. ``folder`` must be empty."""
+    """Return the transcript of a scenario and its entry for the history. ``folder`` must be empty."""
     experiment = scenario.load(folder)
     stamp = _compute_stamp(scenario, experiment)
     host = RecordingHost(FakeCluster())

@@ -1,7 +1,7 @@
 """What the lab does on a node cannot change unless stored attempts are set apart, or the author says why not.
 
 Each scenario runs a stage or the installation against a fake cluster. ``transcripts/`` has its requests, commands,
-sleeps and saved files, and ``ledger.toml`` ties each transcript to the identity of the scenario's attempts.
+sleeps and saved files, and ``history.toml`` ties each transcript to the identity of the scenario's attempts.
 
 If a test fails, read the diff and decide whether a result can differ:
 
@@ -10,7 +10,7 @@ If a test fails, read the diff and decide whether a result can differ:
 * In none, for example because only the fake changed: add ``--same-results "REASON"`` to the command below.
 
 Then run ``python -m tests.stages.requests.update [SCENARIO ...]`` and commit what it writes. To revise an update that
-is not committed yet, first restore ``ledger.toml`` with Git. Never edit the ledger or a transcript by hand.
+is not committed yet, first restore ``history.toml`` with Git. Never edit the history or a transcript by hand.
 
 A new stage, step action or wait condition needs an entry in ``scenarios.py``, and then the same command.
 ``responses.py`` says how to teach the fake a new request.
@@ -26,7 +26,7 @@ import pytest
 from lab.experiment.schema import ACTIONS
 from lab.stages import by_name
 from lab.workloads.steps.waits import SECONDS, SETTLED, WAITS
-from tests.stages.requests import ledger
+from tests.stages.requests import history
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.recording import record
 from tests.stages.requests.responses import UnknownRequest, respond
@@ -46,14 +46,14 @@ def steps(tmp_path_factory):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_the_ledger_accounts_for_the_requests(tmp_path, name):
+def test_the_history_accounts_for_the_requests(tmp_path, name):
     text, current = record(SCENARIOS[name], tmp_path)
-    path = ledger.locate_transcript(name)
+    path = history.locate_transcript(name)
     stored = path.read_text() if path.exists() else ""
 
-    problem = ledger.find_problem(ledger.read().get(name, []), current)
+    problem = history.find_problem(history.read().get(name, []), current)
     if not problem and stored != text:
-        problem = f"The transcript is not the one in the ledger. Run: {ledger.UPDATE}"
+        problem = f"The transcript is not the one in the ledger. Run: {history.UPDATE}"
 
     if problem:
         diff = difflib.unified_diff(stored.splitlines(True), text.splitlines(True), path.name, "now")
@@ -61,8 +61,8 @@ def test_the_ledger_accounts_for_the_requests(tmp_path, name):
 
 
 def test_no_scenario_was_removed_without_its_records():
-    transcripts = {path.stem for path in (ledger.FOLDER / "transcripts").iterdir()}
-    assert (transcripts | ledger.read().keys()) - SCENARIOS.keys() == set(), f"run: {ledger.UPDATE}"
+    transcripts = {path.stem for path in (history.FOLDER / "transcripts").iterdir()}
+    assert (transcripts | history.read().keys()) - SCENARIOS.keys() == set(), f"run: {history.UPDATE}"
 
 
 @pytest.mark.parametrize("stage", [stage.name for stage in by_name.values()])

@@ -13,7 +13,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, Environment
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.report.selection import NODE_SOFTWARE, UNDER_TEST
-from lab.results.identity import revisions, supplies
+from lab.results.identity import node_setup, revisions
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
@@ -37,7 +37,7 @@ def machine(experiment, node, monkeypatch):
     describe = FakeBackend.describe_node
     install = FakeBackend.install
 
-    def install_with_supplies(self, node, cell, *args, **kwargs):
+    def install_with_setup(self, node, cell, *args, **kwargs):
         cluster = install(self, node, cell, *args, **kwargs)
         texts = dict(cluster.texts)
         if state["lacks"]:
@@ -53,7 +53,7 @@ def machine(experiment, node, monkeypatch):
     monkeypatch.setattr(FakeBackend, "describe_node", lambda self: describe(self) | {"engine": state["engine"]})
     monkeypatch.setattr(FakeBackend, "describe_own_kernel", describe_own_kernel)
     monkeypatch.setattr(FakeBackend, "list_missing_features", lambda self: state["lacks"])
-    monkeypatch.setattr(FakeBackend, "install", install_with_supplies)
+    monkeypatch.setattr(FakeBackend, "install", install_with_setup)
     monkeypatch.setattr("lab.experiment.Experiment.uses_services", property(lambda self: state["services"]))
     monkeypatch.setattr("lab.runner.lifecycle._start_services", lambda node, run: None)
     return state
@@ -184,11 +184,11 @@ def test_an_attempt_of_a_newer_revision_is_apart(machine, node, monkeypatch):
 
 
 @pytest.mark.parametrize(("release", "has_services"), [("02cd1733", True), ("0a67a5e7", False)])
-def test_the_raw_output_of_a_released_attempt_tells_its_supplies(release, has_services):
+def test_the_raw_output_of_a_released_attempt_tells_its_node_setup(release, has_services):
     [attempt] = Store(ROOT / "tests/released" / release / "results").attempts(stage="steps")
-    supplied = supplies.read(attempt)
-    assert supplied[supplies.KERNEL] == "7.2.12-node-lab"
-    assert (supplies.SERVICES in supplied) == has_services
+    setup = node_setup.read(attempt)
+    assert setup[node_setup.KERNEL] == "7.2.12-node-lab"
+    assert (node_setup.SERVICES in setup) == has_services
 
 
 def test_a_run_of_the_article_leaves_the_command_that_joins_the_tables_to_the_summary(machine, node, capfd):

@@ -1,4 +1,4 @@
-"""What the lab itself supplied to a node: the build of its kernel, and the Services that the experiment needs.
+"""The node setup, which the lab itself gives a node: the build of its kernel, and the Services that the experiment needs.
 
 The user chose neither, and both can decide a measurement, so attempts share a table only if they agree in them. Unlike
 a provider or a node size, they are no place to return to: an attempt replaces an older one.
@@ -13,7 +13,7 @@ from lab.kubernetes.pod_network import DNS_ADDRESS
 from lab.results.identity import recorded
 from lab.results.store import Attempt, read_text
 
-Supplies = Mapping[str, str]
+NodeSetup = Mapping[str, str]
 
 KERNEL = "kernel"
 SERVICES = "services"
@@ -23,23 +23,23 @@ ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 
 
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
-    """Return the supplies of a node. ``kernel_release`` is empty unless the kernel is the lab's own.
+    """Return the setup of a node. ``kernel_release`` is empty unless the kernel is the lab's own.
 
     A release names its build, as in ``7.2.12-node-lab-0a1b2c3d``. Builds from before that suffix differ only in what
     they lack.
     """
-    supplies = {}
+    setup = {}
     if kernel_release and kernel_lacks:
-        supplies[KERNEL] = f"{kernel_release} without {', '.join(kernel_lacks)}"
+        setup[KERNEL] = f"{kernel_release} without {', '.join(kernel_lacks)}"
     elif kernel_release:
-        supplies[KERNEL] = kernel_release
+        setup[KERNEL] = kernel_release
     if has_services:
-        supplies[SERVICES] = "running"
-    return supplies
+        setup[SERVICES] = "running"
+    return setup
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return the supplies of a stored attempt."""
+    """Return the node setup of a stored attempt."""
     environment = attempt.environment
     is_own_kernel = environment.must_agree.get("engine") == "user-mode"
     release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""
@@ -65,27 +65,27 @@ def _had_services(attempt: Attempt) -> bool:
     return is_upstream and recorded.read_kubelet_config(attempt).get("clusterDNS") == [DNS_ADDRESS]
 
 
-def list_differing(supplies: Supplies, other: Supplies) -> tuple[str, ...]:
-    """Return the names of the supplies that differ."""
-    return tuple(name for name in ABSENT if supplies.get(name) != other.get(name))
+def list_differing(setup: NodeSetup, other: NodeSetup) -> tuple[str, ...]:
+    """Return the parts of the setup that differ."""
+    return tuple(name for name in ABSENT if setup.get(name) != other.get(name))
 
 
-def get_text(supplies: Supplies, name: str) -> str:
-    """Return the value of a supply in words, also if the node did not have it."""
-    return supplies.get(name, ABSENT[name])
+def get_text(setup: NodeSetup, name: str) -> str:
+    """Return the value of a part in words, also if the node did not have it."""
+    return setup.get(name, ABSENT[name])
 
 
-def explain_differences(supplies: Supplies, main: Supplies) -> list[str]:
-    """Return a sentence for every supply of some nodes that differs from that of the ``main`` ones."""
+def explain_differences(setup: NodeSetup, main: NodeSetup) -> list[str]:
+    """Return a sentence for every part of the setup of some nodes that differs from that of the ``main`` ones."""
     sentences = []
-    for name in list_differing(supplies, main):
-        own = f"{SUBJECTS[name]} {get_text(supplies, name)}"
+    for name in list_differing(setup, main):
+        own = f"{SUBJECTS[name]} {get_text(setup, name)}"
         other = f"{SUBJECTS[name]} {get_text(main, name)}"
         sentences.append(f"For these, {own}; for the others, {other}.")
     return sentences
 
 
-def format_differences(supplies: Supplies, other: Supplies) -> list[str]:
-    """Return a text such as ``services (running / not running)`` for every supply that differs."""
-    names = list_differing(supplies, other)
-    return [f"{name} ({get_text(supplies, name)} / {get_text(other, name)})" for name in names]
+def format_differences(setup: NodeSetup, other: NodeSetup) -> list[str]:
+    """Return a text such as ``services (running / not running)`` for every part that differs."""
+    names = list_differing(setup, other)
+    return [f"{name} ({get_text(setup, name)} / {get_text(other, name)})" for name in names]

@@ -1,13 +1,13 @@
-"""The rule of the ledger, and the command that updates it."""
+"""The rule of the history, and the command that updates it."""
 
 from dataclasses import replace
 
 import pytest
 
-from tests.stages.requests import ledger
+from tests.stages.requests import history
 from tests.stages.requests.update import update
 
-RECORDED = ledger.Entry(transcript="old", stamp="old", changes={"delete": 2}, revision=2)
+RECORDED = history.Entry(transcript="old", stamp="old", changes={"delete": 2}, revision=2)
 CHANGED = replace(RECORDED, transcript="new")
 SCENARIO = "wait-seconds"
 
@@ -23,9 +23,9 @@ SCENARIO = "wait-seconds"
     ids=["same identity", "removed change", "change of the recorded revision", "change of other scenarios"],
 )
 def test_changed_requests_are_refused_unless_earlier_attempts_are_set_apart(current):
-    assert "The requests changed" in ledger.find_problem([RECORDED], current)
-    with pytest.raises(ledger.Refusal):
-        ledger.advance([RECORDED], current, " ")
+    assert "The requests changed" in history.find_problem([RECORDED], current)
+    with pytest.raises(history.Refusal):
+        history.advance([RECORDED], current, " ")
 
 
 @pytest.mark.parametrize(
@@ -38,41 +38,41 @@ def test_changed_requests_are_refused_unless_earlier_attempts_are_set_apart(curr
     ids=["stamp", "change", "reason"],
 )
 def test_a_new_identity_or_a_reason_excuses_one_change(current, reason):
-    assert ledger.UPDATE in ledger.find_problem([RECORDED], current)
+    assert history.UPDATE in history.find_problem([RECORDED], current)
 
-    entries = ledger.advance([RECORDED], current, reason)
+    entries = history.advance([RECORDED], current, reason)
 
-    assert ledger.find_problem(entries, current) == ""
-    with pytest.raises(ledger.Refusal):
-        ledger.advance(entries, replace(current, transcript="newer"))
+    assert history.find_problem(entries, current) == ""
+    with pytest.raises(history.Refusal):
+        history.advance(entries, replace(current, transcript="newer"))
 
 
 def test_a_new_stamp_must_be_recorded_so_that_it_excuses_no_later_change():
     current = replace(RECORDED, stamp="new")
-    assert "The identity of the attempts changed" in ledger.find_problem([RECORDED], current)
-    with pytest.raises(ledger.Refusal):
-        ledger.advance(ledger.advance([RECORDED], current), replace(current, transcript="new"))
+    assert "The identity of the attempts changed" in history.find_problem([RECORDED], current)
+    with pytest.raises(history.Refusal):
+        history.advance(history.advance([RECORDED], current), replace(current, transcript="new"))
 
 
 def test_an_entry_that_was_added_by_hand_needs_a_reason():
-    assert "neither a new identity nor a reason" in ledger.find_problem([RECORDED, CHANGED], CHANGED)
+    assert "neither a new identity nor a reason" in history.find_problem([RECORDED, CHANGED], CHANGED)
 
 
 def test_an_update_writes_nothing_until_it_has_a_reason(tmp_path):
     (tmp_path / "transcripts").mkdir()
-    ledger.write({}, tmp_path)
+    history.write({}, tmp_path)
     assert update([SCENARIO], "", tmp_path) == []
-    (current,) = ledger.read(tmp_path)[SCENARIO]
+    (current,) = history.read(tmp_path)[SCENARIO]
     earlier = replace(current, transcript="earlier")
-    ledger.write({SCENARIO: [earlier]}, tmp_path)
-    transcript = ledger.locate_transcript(SCENARIO, tmp_path)
+    history.write({SCENARIO: [earlier]}, tmp_path)
+    transcript = history.locate_transcript(SCENARIO, tmp_path)
     transcript.write_text("earlier")
 
     assert update([SCENARIO], "", tmp_path) == [SCENARIO]
-    assert ledger.read(tmp_path) == {SCENARIO: [earlier]}
+    assert history.read(tmp_path) == {SCENARIO: [earlier]}
     assert transcript.read_text() == "earlier"
 
     reason = 'It only "reads".'
     assert update([SCENARIO], reason, tmp_path) == []
-    assert ledger.read(tmp_path) == {SCENARIO: [earlier, replace(current, same_results=reason)]}
+    assert history.read(tmp_path) == {SCENARIO: [earlier, replace(current, same_results=reason)]}
     assert "sleep 1 s" in transcript.read_text()

@@ -56,7 +56,7 @@ class EffectRow:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Finding:
+class Analysis:
     """The results of one environment and the claims about them.
 
     ``labels`` maps pod names to display names. ``others`` are the results that are shown apart from these.
@@ -69,7 +69,7 @@ class Finding:
     labels: Mapping[str, str]
     others: Sequence[Group] = ()
     heading: str = ""
-    doubts: Sequence[str] = ()
+    warnings: Sequence[str] = ()
     """What errors in the experiment's files leave undecided."""
     focus: Sequence[Cell] = ()
     """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
@@ -238,7 +238,7 @@ class Finding:
         if changes:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
-        sentences += self.group.describe_other_supplies()
+        sentences += self.group.describe_other_setup()
         command = _format_run_command(self.group.cells, self.group.comparisons)
         sentences.append(f"To join them, run `{command}` with your usual options.")
         return " ".join(sentences)
@@ -402,13 +402,13 @@ def _format_reason(judgement: Judgement) -> str:
     return protect(reason).replace(protect(judgement.warning), judgement.warning, 1)
 
 
-def build_findings(
+def build_analyses(
     groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment, heading: str = ""
-) -> list[Finding]:
-    """Return a finding for every group."""
-    findings = []
+) -> list[Analysis]:
+    """Return an analysis for every group."""
+    analyses = []
     for group in groups:
-        finding = Finding(
+        analysis = Analysis(
             group=group,
             claims=claims,
             stages=by_name,
@@ -416,8 +416,8 @@ def build_findings(
             others=[other for other in groups if other is not group],
             heading=heading,
         )
-        findings.append(finding)
-    return findings
+        analyses.append(analysis)
+    return analyses
 
 
 def _format_input(name: str) -> str:
@@ -464,15 +464,15 @@ def format_first_sentence(text: str) -> str:
     return strip_markup(sentences[0]).rstrip(".") + "."
 
 
-def format_answer(finding: Finding) -> str:
+def format_answer(analysis: Analysis) -> str:
     """Return the first sentence of the title, as plain text."""
-    return format_first_sentence(finding.title())
+    return format_first_sentence(analysis.title())
 
 
-def format_conclusion(finding: Finding) -> str:
-    """Summarise the finding in one or two plain-text sentences."""
-    answer = format_answer(finding)
-    counts = f"{finding.count()}."
+def format_conclusion(analysis: Analysis) -> str:
+    """Summarise the analysis in one or two plain-text sentences."""
+    answer = format_answer(analysis)
+    counts = f"{analysis.count()}."
     if answer == counts:
         return answer
     return f"{answer} {counts}"

@@ -1,4 +1,4 @@
-"""The ledger, and its rule: a transcript may change only with the identity of its attempts, or with a reason."""
+"""The history, and its rule: a transcript may change only with the identity of its attempts, or with a reason."""
 
 import json
 import tomllib
@@ -62,7 +62,7 @@ def advance(entries: Sequence[Entry], current: Entry, reason: str = "") -> list[
 
 
 def find_problem(entries: Sequence[Entry], current: Entry) -> str:
-    """Say what the author has to do; return an empty string if the ledger accounts for the current behaviour."""
+    """Say what the author has to do; return an empty string if the history accounts for the current behaviour."""
     if not entries:
         return f"The scenario is new. Run: {UPDATE}"
     newest = entries[-1]
@@ -81,15 +81,15 @@ def locate_transcript(name: str, folder: Path = FOLDER) -> Path:
 
 
 def read(folder: Path = FOLDER) -> dict[str, list[Entry]]:
-    ledger = {}
+    history = {}
     for name, tables in tomllib.loads((folder / "ledger.toml").read_text()).items():
-        ledger[name] = [Entry(**table) for table in tables]
-    return ledger
+        history[name] = [Entry(**table) for table in tables]
+    return history
 
 
-def write(ledger: Mapping[str, Sequence[Entry]], folder: Path = FOLDER) -> None:
+def write(history: Mapping[str, Sequence[Entry]], folder: Path = FOLDER) -> None:
     lines = [HEADER]
-    for name, entries in sorted(ledger.items()):
+    for name, entries in sorted(history.items()):
         lines.append(f"{name} = [")
         lines += [f"  {_format_entry(entry)}," for entry in entries]
         lines.append("]")

@@ -20,7 +20,7 @@ _STOCK_HEADINGS = ("Claims", "What is claimed, and what would disprove it")
 
 
 @dataclass(frozen=True, slots=True)
-class Block:
+class CodeBlock:
     """Text that starts at ``line``.
 
     A ``standard`` block is fenced as yaml at the top level and must hold claims. A ``probable`` one looks like a claim
@@ -47,7 +47,7 @@ def find_heading(text: str) -> str:
     return ""
 
 
-def find_blocks(text: str) -> Iterator[Block]:
+def find_code_blocks(text: str) -> Iterator[CodeBlock]:
     """Yield the blocks that are or may be claims, and any fence that is not closed."""
     lines = re.split(r"\r\n?|\n", text)
     for token in _MARKDOWN.parse(text):
@@ -64,10 +64,10 @@ def find_blocks(text: str) -> Iterator[Block]:
             is_left_open = not is_closed and token.level == 0
             is_standard = is_left_open or bool(_STANDARD.match(lines[start]))
         if is_standard:
-            yield Block(line, content, "standard", is_closed)
+            yield CodeBlock(line, content, "standard", is_closed)
         elif _CLAIM_KEY.search(content):
             is_yaml = token.type != "inline" and _YAML.match(token.info.strip())
-            yield Block(line, content, "probable" if is_yaml else "foreign")
+            yield CodeBlock(line, content, "probable" if is_yaml else "foreign")
 
 
 def _has_closing_fence(token: Token, line_count: int) -> bool:
