@@ -24,7 +24,7 @@ from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
-from lab.core.partial_text import UNKNOWN_KEYS, Gap, PartialList, PartialText, TextReader
+from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -212,14 +212,14 @@ class _ViewRecord:
             if problem:
                 raise Missing(f"{label} was not measured: {problem}")
             raise Unexplained(f"{label} was not measured")
-        if isinstance(value, Gap):
+        if isinstance(value, UnknownPart):
             raise Missing(value.explain(self._path if key == UNKNOWN_KEYS else label))
         if type(value) is str:
             value = TextReader().read(value)
         if isinstance(value, PartialText):
             return HiddenText.from_text(label, value)
         if isinstance(value, PartialList):
-            return HiddenList(value.gap.explain(label), value)
+            return HiddenList(value.unknown.explain(label), value)
         if isinstance(value, (Mapping, list, tuple)):
             return _ViewRecord(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NoReturn
 
 from lab.core.model import Missing
-from lab.core.partial_text import Gap, Part, build_text, get_parts
+from lab.core.partial_text import Part, UnknownPart, build_text, get_parts
 
 _VALUE_CHARACTERS = re.compile(r"[\d\s.+\-abefgiklmnoprstuwx]*", re.IGNORECASE)
 """The characters of numbers, units, booleans, ``max`` and ``Unknown``."""
@@ -86,7 +86,7 @@ class HiddenList(Hidden):
 
 
 class HiddenText(Hidden):
-    """A text with gaps."""
+    """A text with unknown parts."""
 
     def __init__(self, reason: str, stored: str, parts: Sequence[Part]) -> None:
         super().__init__(reason)
@@ -98,18 +98,18 @@ class HiddenText(Hidden):
 
     @classmethod
     def from_text(cls, name: str, text: str) -> HiddenText:
-        """Return the value of a text that has gaps. The reason names all their causes."""
+        """Return the value of a text that has unknown parts. The reason names all their causes."""
         parts = get_parts(text)
-        gaps = [part for part in parts if isinstance(part, Gap)]
-        causes = dict.fromkeys(gap.cause for gap in gaps)
-        combined = Gap(" and ".join(causes), gaps[0].remedy)
+        unknowns = [part for part in parts if isinstance(part, UnknownPart)]
+        causes = dict.fromkeys(unknown.cause for unknown in unknowns)
+        combined = UnknownPart(" and ".join(causes), unknowns[0].remedy)
         return cls(combined.explain(name), str(text), parts)
 
     def __repr__(self) -> str:
         return repr(self.stored)
 
     def __getitem__(self, key: Any) -> str:  # type: ignore[override]
-        """Return characters that lie before the first gap or after the last."""
+        """Return characters that lie before the first unknown part or after the last."""
         if isinstance(key, slice) and key.step is None:
             start = key.start or 0
             if start >= 0 and key.stop is not None and 0 <= key.stop <= len(self._start):
@@ -131,14 +131,14 @@ class HiddenText(Hidden):
         return Length(self.reason, sum(lengths))
 
     def contains(self, item: str | HiddenText) -> Truth:
-        """Return whether it has a substring. A gap can hold anything, so the answer is never False."""
+        """Return whether it has a substring. An unknown part can hold anything, so the answer is never False."""
         if isinstance(item, str) and any(item in part for part in ("", *self._visible)):
             return True
         return Undecided(self.reason)
 
     def occurs_in(self, text: str) -> Truth:
         """Return whether it is a substring of a text."""
-        anything = Gap("")
+        anything = UnknownPart("")
         return _may_match([anything, *self.parts, anything], text) and Undecided(self.reason)
 
     def equals(self, other: str | HiddenText) -> Truth:
@@ -151,10 +151,10 @@ class HiddenText(Hidden):
 
 
 def _may_match(parts: Sequence[Part], text: str) -> bool:
-    """Return whether the gaps can be filled so that the parts make up the text."""
+    """Return whether the unknown parts can be filled so that the parts make up the text."""
     position = 0
     for index, part in enumerate(parts):
-        if isinstance(part, Gap):
+        if isinstance(part, UnknownPart):
             position += part.min_length
             continue
         is_last = index == len(parts) - 1
@@ -162,7 +162,7 @@ def _may_match(parts: Sequence[Part], text: str) -> bool:
         if found < 0 or (index == 0 and found > 0):
             return False
         position = found + len(part)
-    return position <= len(text) if isinstance(parts[-1], Gap) else position == len(text)
+    return position <= len(text) if isinstance(parts[-1], UnknownPart) else position == len(text)
 
 
 def join(left: str | HiddenText, right: str | HiddenText) -> HiddenText:

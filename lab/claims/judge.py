@@ -88,10 +88,10 @@ def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Ver
     is_certain = verdicts == {judgement.verdict}
     if is_certain and not disturbance.is_severe:
         return judgement
-    doubt = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
+    warning = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
     if is_certain or disturbance.keeps_verdicts:
-        return add_warning(judgement, doubt)
-    return replace(judgement, verdict=Verdict.UNKNOWN, reason=doubt)
+        return add_warning(judgement, warning)
+    return replace(judgement, verdict=Verdict.UNKNOWN, reason=warning)
 
 
 def _join_reasons(reasons: Sequence[str]) -> str:

@@ -12,14 +12,14 @@ from lab.core.old_rules import OldRule
 MAX_MESSAGE_CHARS = 1000
 """The length at which log lines and the messages of pods and events are cut."""
 UNKNOWN_KEYS = "***"
-"""The key of a gap among the values of a log that may have more names than are visible."""
+"""The key of an unknown part among the values of a log that may have more names than are visible."""
 ELLIPSIS = "…"
 ASK_IN_CONTAINER = "compare it in the container, with test or grep -q, and read exit_code"
 _BARE_MASK = re.compile(r"\*{3,}")
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class UnknownPart:
     """Unknown text of at least ``min_length`` characters. In a view, it stands for a value that is unknown as a whole.
 
     ``cause`` continues a sentence that starts with the name of the value.
@@ -34,35 +34,35 @@ class Gap:
         return f"{name} {self.cause}; {self.remedy}"
 
 
-Part = str | Gap
-CUT = Gap("was cut at its size limit")
-_CUT_QUOTE = Gap("quotes only a part of an error", "ask for the part that it shows")
-_UNNAMED = Gap("has ***, which may be a masked Secret", "measure again to find out", min_length=1)
+Part = str | UnknownPart
+CUT = UnknownPart("was cut at its size limit")
+_CUT_QUOTE = UnknownPart("quotes only a part of an error", "ask for the part that it shows")
+_UNNAMED = UnknownPart("has ***, which may be a masked Secret", "measure again to find out", min_length=1)
 
 
 class PartialText(str):
-    """Text that reports show as it is stored. Claims read its ``parts``, of which at least one is a gap."""
+    """Text that reports show as it is stored. Claims read its ``parts``, of which at least one is an unknown part."""
 
     parts: tuple[Part, ...]
 
 
 class PartialList(list[str]):
-    """Names of which the lab may have missed some, at any position, because of ``gap``."""
+    """Names of which the lab may have missed some, at any position, because of ``unknown``."""
 
-    def __init__(self, names: Iterable[str], gap: Gap) -> None:
+    def __init__(self, names: Iterable[str], unknown: UnknownPart) -> None:
         super().__init__(names)
-        self.gap = gap
+        self.unknown = unknown
 
 
 def build_text(stored: str, parts: Iterable[Part]) -> str:
-    """Return the stored text, as a :class:`PartialText` if it has a gap. Adjacent visible parts are joined."""
+    """Return the stored text, as a :class:`PartialText` if it has an unknown part. Adjacent visible parts are joined."""
     joined: list[Part] = []
     for part in parts:
         if joined and isinstance(part, str) and isinstance(joined[-1], str):
             joined[-1] += part
         elif part:
             joined.append(part)
-    if not any(isinstance(part, Gap) for part in joined):
+    if not any(isinstance(part, UnknownPart) for part in joined):
         return stored
     text = PartialText(stored)
     text.parts = tuple(joined)
@@ -70,34 +70,34 @@ def build_text(stored: str, parts: Iterable[Part]) -> str:
 
 
 def get_parts(text: str) -> tuple[Part, ...]:
-    """Return the visible parts and the gaps of any text."""
+    """Return the visible parts and the unknown parts of any text."""
     return text.parts if isinstance(text, PartialText) else (text,)
 
 
-def find_gap(text: object) -> Gap | None:
-    """Return the first gap of a value, if it has one."""
+def find_unknown_part(text: object) -> UnknownPart | None:
+    """Return the first unknown part of a value, if it has one."""
     if isinstance(text, PartialText):
-        return next(part for part in text.parts if isinstance(part, Gap))
-    return text if isinstance(text, Gap) else None
+        return next(part for part in text.parts if isinstance(part, UnknownPart))
+    return text if isinstance(text, UnknownPart) else None
 
 
 def get_visible_start(text: str) -> str:
-    """Return the text up to its first gap."""
+    """Return the text up to its first unknown part."""
     first = get_parts(text)[0]
     return first if isinstance(first, str) else ""
 
 
-def _describe_mask(sources: tuple[str, ...]) -> Gap:
+def _describe_mask(sources: tuple[str, ...]) -> UnknownPart:
     keys = []
     for source in sources:
         secret, _, key = source.partition("/")
         keys.append(f"key {key} of Secret {secret}")
-    return Gap(f"hides {' and '.join(keys)}", min_length=1)
+    return UnknownPart(f"hides {' and '.join(keys)}", min_length=1)
 
 
 @dataclass(frozen=True, slots=True)
 class TextReader:
-    """Finds the gaps in the texts of one attempt."""
+    """Finds the unknown parts in the texts of one attempt."""
 
     has_bare_masks: bool = False
     has_whole_tails: bool = False
@@ -114,7 +114,7 @@ class TextReader:
     def read_message(self, text: str) -> str:
         """Read a log line or a message, which may also have been cut. A short text ends with its own ellipsis."""
         # A mask can be much shorter than what it replaces.
-        may_be_long = len(text) > MAX_MESSAGE_CHARS or find_gap(self.read(text))
+        may_be_long = len(text) > MAX_MESSAGE_CHARS or find_unknown_part(self.read(text))
         if text.endswith(ELLIPSIS) and may_be_long:
             return self.read_start(text)
         return self.read(text)

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 
 from lab.core.partial_text import (
     UNKNOWN_KEYS,
-    Gap,
     Part,
     TextReader,
+    UnknownPart,
     build_text,
-    find_gap,
+    find_unknown_part,
     get_parts,
     get_visible_start,
 )
@@ -23,8 +23,10 @@ LOGS_FILE = "logs.jsonl"
 TAIL_LINES = 50
 MAX_NAMES = 200
 """The limits of ``pod_watch.py``."""
-_EARLIER_LINES = Gap(f"has only the last {TAIL_LINES} lines", "run grep on /var/log/pods in an exec step on the node")
-_MORE_NAMES = Gap(f"has only the first {MAX_NAMES} names", "log fewer names")
+_EARLIER_LINES = UnknownPart(
+    f"has only the last {TAIL_LINES} lines", "run grep on /var/log/pods in an exec step on the node"
+)
+_MORE_NAMES = UnknownPart(f"has only the first {MAX_NAMES} names", "log fewer names")
 _NAME_START = re.compile(r"([A-Za-z_][\w.-]{0,63})?")
 _NUMBER_CHARACTERS = re.compile(r"[\d\s.eE+-]*")
 _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
@@ -39,7 +41,7 @@ class ContainerLog:
     """
 
     values: Mapping[str, float | str | None]
-    view: Mapping[str, float | str | Gap]
+    view: Mapping[str, float | str | UnknownPart]
     value_lines: Mapping[str, int]
     tail: Sequence[str]
     lacks_earlier_lines: bool = False
@@ -48,7 +50,7 @@ class ContainerLog:
     @classmethod
     def from_records(cls, records: Sequence[Record], reader: TextReader) -> ContainerLog:
         """Read the "log" records of a node script."""
-        view: dict[str, float | str | Gap] = {}
+        view: dict[str, float | str | UnknownPart] = {}
         value_lines = {}
         tail = []
         for record in records:
@@ -56,14 +58,14 @@ class ContainerLog:
             if record["tail"]:
                 tail.append(line)
             start = get_visible_start(line)
-            gap = find_gap(line)
+            unknown = find_unknown_part(line)
             if match := _ASSIGNMENT.match(start):
-                view[match[1]] = _read_partial_value(line, gap) if gap else _parse_value(match[2].strip())
+                view[match[1]] = _read_partial_value(line, unknown) if unknown else _parse_value(match[2].strip())
                 value_lines[match[1]] = record["line"]
-            elif gap and _NAME_START.fullmatch(start):
-                # The gap may hold the rest of a name and a newer value. A line before the tail has a name of its own.
+            elif unknown and _NAME_START.fullmatch(start):
+                # The unknown part may hold the rest of a name and a newer value. A line before the tail has a name of its own.
                 replaced = [name for name in view if name.startswith(start) and record["tail"]]
-                view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], gap)
+                view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], unknown)
         if len(value_lines) >= MAX_NAMES:
             view[UNKNOWN_KEYS] = _MORE_NAMES
         values = {name: _drop_hidden(view[name]) for name in value_lines}
@@ -71,7 +73,7 @@ class ContainerLog:
         return cls(values=values, view=view, value_lines=value_lines, tail=tail, lacks_earlier_lines=is_cut)
 
     def join_tail(self) -> str:
-        """Return the last lines as one text, which starts with a gap if that is not the whole log."""
+        """Return the last lines as one text, which starts with an unknown part if that is not the whole log."""
         parts: list[Part] = [_EARLIER_LINES] if self.lacks_earlier_lines else []
         for index, line in enumerate(self.tail):
             if index:
@@ -88,19 +90,19 @@ def _lacks_earlier_lines(records: Sequence[Record], reader: TextReader) -> bool:
     return len(tail) >= TAIL_LINES and not reader.has_whole_tails
 
 
-def _drop_hidden(value: float | str | Gap) -> float | str | None:
-    return None if isinstance(value, Gap) or find_gap(value) else value
+def _drop_hidden(value: float | str | UnknownPart) -> float | str | None:
+    return None if isinstance(value, UnknownPart) or find_unknown_part(value) else value
 
 
-def _read_partial_value(line: str, gap: Gap) -> str | Gap:
-    """Return the text after the equals sign, or only the gap if that text could be a number."""
+def _read_partial_value(line: str, unknown: UnknownPart) -> str | UnknownPart:
+    """Return the text after the equals sign, or only the unknown part if that text could be a number."""
     parts = list(get_parts(line))
     parts[0] = get_visible_start(line).partition("=")[2].lstrip()
     if isinstance(parts[-1], str):
         parts[-1] = parts[-1].rstrip()
     visible = "".join(part for part in parts if isinstance(part, str))
     if _NUMBER_CHARACTERS.fullmatch(visible):
-        return gap
+        return unknown
     return build_text(line.partition("=")[2].strip(), parts)
 
 

@@ -34,9 +34,9 @@ class ContainerRecord:
     run_s: float | None = None
     oom_kills: int | None = None
     """None unless all of them are known."""
-    delay: Starvation | None = None
+    starvation: Starvation | None = None
     """The evidence that the node may have made it fail a probe, or kept it from becoming ready."""
-    slowdown: Starvation | None = None
+    timing_starvation: Starvation | None = None
     """The evidence that work outside the node has distorted its run time."""
     late_kill: Starvation | None = None
     """The evidence that the node may have made it miss its grace period."""
@@ -68,10 +68,15 @@ class ContainerRecord:
         return self.status is not None and self.status.last_termination.meaning.has_timed_out
 
     @property
-    def end_delay(self) -> Starvation | None:
+    def was_starved(self) -> bool:
+        """Whether a starved node may have made it fail a probe, or kept it from becoming ready."""
+        return self.starvation is not None
+
+    @property
+    def end_starvation(self) -> Starvation | None:
         """The evidence that the node may have decided how it ended. An OOM kill stands, and so does its own exit."""
         was_ended = self.has_timed_out or was_killed_by_probe(self.events)
-        return self.delay if was_ended and self.ended != OOM_KILLED else None
+        return self.starvation if was_ended and self.ended != OOM_KILLED else None
 
 
 def select_events(events: Sequence[Event], uid: str, container: str) -> list[Event]:
@@ -98,6 +103,6 @@ def sum_restarts(containers: Sequence[ContainerRecord]) -> int | None:
     return sum(counts) if counts else None
 
 
-def find_slowdown(run: Run | None, waits: Waits) -> Starvation | None:
+def find_timing_starvation(run: Run | None, waits: Waits) -> Starvation | None:
     """Return the evidence that work outside the node has distorted the duration of a run."""
     return waits.find_outside(run.started_s, run.finished_s) if run else None

@@ -7,7 +7,7 @@ and a second, which is a probe's default timeout.
 For example, a node that runs for 0.2 s and waits for 0.6 s in each second from 100 to 110 is starved in that period.
 It is not starved in the period from 0 to 110, of which it lost too little.
 
-A period that lacks samples for as long may have been starved, so it casts the same doubt, with a cause of its own.
+A period that lacks samples for as long may have been starved, so it is treated as starved, with a cause of its own.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
 from lab.core.model import JSON, ParseError, Raw
-from lab.core.partial_text import Gap
+from lab.core.partial_text import UnknownPart
 from lab.observe.cpu_times import subtract_cpu_times
 
 LOAD_FILE = "load.jsonl"
@@ -129,11 +129,11 @@ class Starvation:
         return f"{self.describe()}; {self.advise()}"
 
 
-def to_gap(starvation: Starvation | None) -> Gap | None:
+def to_unknown_part(starvation: Starvation | None) -> UnknownPart | None:
     """Return what claims read in place of a value that a starved node may have decided."""
     if starvation is None:
         return None
-    return Gap(f"is not known, because {starvation.describe()}", starvation.advise())
+    return UnknownPart(f"is not known, because {starvation.describe()}", starvation.advise())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,21 +13,23 @@ from lab.rules.statuses import STARTING, is_timeout
 _STARTS = (Kind.STARTED, Kind.RESTARTED)
 
 
-def find_delays(pod: ListedPod, events: Sequence[Event], waits: Waits, now_s: float) -> dict[str, Starvation]:
+def find_starved_containers(
+    pod: ListedPod, events: Sequence[Event], waits: Waits, now_s: float
+) -> dict[str, Starvation]:
     """Return the containers whose state at ``now_s`` may be due to the node, with the evidence.
 
     These are the ones that a probe has killed, that timed out at their start, or that are not ready yet. A probe that
     fails on a node with CPU to spare is the container's own failure, whatever happened to its earlier instances.
     """
-    delays: dict[str, Starvation] = {}
+    starved: dict[str, Starvation] = {}
     for container in pod.containers:
         own = [event for event in events if event.uid == pod.uid and event.container == container.name]
         kills = _list_kill_times(own, container.status, now_s)
         if not kills and not _is_late(pod, container.status):
             continue
         if starvation := _find_before(pod, own, waits, kills[-1] if kills else now_s):
-            delays[container.name] = starvation
-    return delays
+            starved[container.name] = starvation
+    return starved
 
 
 def was_killed_by_probe(events: Sequence[Event]) -> bool:

@@ -32,7 +32,7 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
                 columns[name].extend(_escape(value) for value in values[name])
             if has_several_tables:
                 environment = format_facts({**group.facts, **table.setup})
-                inputs = table.format_inputs(table.attempts[0])
+                inputs = table.inputs
                 columns.setdefault("environment", []).extend([environment] * len(values))
                 columns.setdefault("inputs", []).extend([inputs] * len(values))
             if has_reference:

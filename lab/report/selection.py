@@ -83,6 +83,11 @@ class Comparison:
         """What tables of one stage and environment have in common if their columns may stand side by side."""
         return _get_table_key(self.identities[self.attempts[0].cell.name])
 
+    @property
+    def inputs(self) -> str:
+        """A short digest of the stamp that its attempts share."""
+        return self.format_inputs(self.attempts[0])
+
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
@@ -120,7 +125,7 @@ class Group:
         """Whether a table differs from the main one in what the stage does."""
         for stage, table in self.comparisons.items():
             main = self.main_tables[stage]
-            if table.format_inputs(table.attempts[0]) != main.format_inputs(main.attempts[0]):
+            if table.inputs != main.inputs:
                 return True
         return False
 

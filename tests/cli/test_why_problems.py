@@ -350,8 +350,8 @@ def test_a_pod_that_is_being_created_gets_the_event_of_the_kubelet(why, cluster)
     assert "Cannot start (FailedMount). configmap a not found" in why(flags="--live -n shop web-5d-a")
 
 
-@pytest.mark.parametrize(("year", "is_in_doubt"), [(2027, True), (2025, False)])
-def test_a_running_pod_is_not_cleared_if_its_node_has_run_out_of_memory(why, cluster, year, is_in_doubt):
+@pytest.mark.parametrize(("year", "is_uncertain"), [(2027, True), (2025, False)])
+def test_a_running_pod_is_not_cleared_if_its_node_has_run_out_of_memory(why, cluster, year, is_uncertain):
     pod = make_pod()
     pod["status"] |= {"phase": "Running", "startTime": "2026-01-01T00:00:00Z"}
     cluster["api/v1/namespaces/shop/pods/web-5d-a"] = pod
@@ -360,8 +360,8 @@ def test_a_running_pod_is_not_cleared_if_its_node_has_run_out_of_memory(why, clu
 
     output = why(flags="--live -n shop web-5d-a")
 
-    assert ("the node ran out of memory at" in output) == is_in_doubt
-    assert ("No OOM kill" in output) != is_in_doubt
+    assert ("the node ran out of memory at" in output) == is_uncertain
+    assert ("No OOM kill" in output) != is_uncertain
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
-from lab.core.partial_text import TextReader, find_gap
+from lab.core.partial_text import TextReader, find_unknown_part
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.reading import read
 from lab.results.store import Store
@@ -61,7 +61,7 @@ def test_a_full_tail_is_the_whole_log_only_if_no_line_precedes_it(first, is_cut)
     if first is not None:
         records = [record | {"position": first + record["line"]} for record in records]
 
-    assert bool(find_gap(ContainerLog.from_records(records, TextReader()).join_tail())) == is_cut
+    assert bool(find_unknown_part(ContainerLog.from_records(records, TextReader()).join_tail())) == is_cut
 
 
 def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from operator import attrgetter
 
 from lab.observe.containers import ContainerRecord
-from lab.observe.starvation import Starvation, to_gap
+from lab.observe.starvation import Starvation, to_unknown_part
 from lab.stages.common.declarations import Field
 
 
@@ -22,7 +22,7 @@ def _declare(
         read or attrgetter(name),
         lambda container: container.locate(name),
         unit=unit,
-        doubt=lambda container: to_gap(find_starvation(container)),
+        why_unknown=lambda container: to_unknown_part(find_starvation(container)),
     )
 
 
@@ -30,11 +30,11 @@ def _read_started(container: ContainerRecord) -> bool | None:
     return container.status.started if container.status else None
 
 
-READY = _declare("ready", lambda container: container.delay)
-STARTED = _declare("started", lambda container: container.delay, read=_read_started)
-RESTARTS = _declare("restarts", lambda container: container.delay)
-REASON = _declare("reason", lambda container: container.end_delay)
-ENDED = _declare("ended", lambda container: container.end_delay)
-EXIT_CODE = _declare("exit_code", lambda container: container.end_delay or container.late_kill)
-RUN_TIME = _declare("run_s", lambda container: container.delay or container.slowdown, unit="s")
+READY = _declare("ready", lambda container: container.starvation)
+STARTED = _declare("started", lambda container: container.starvation, read=_read_started)
+RESTARTS = _declare("restarts", lambda container: container.starvation)
+REASON = _declare("reason", lambda container: container.end_starvation)
+ENDED = _declare("ended", lambda container: container.end_starvation)
+EXIT_CODE = _declare("exit_code", lambda container: container.end_starvation or container.late_kill)
+RUN_TIME = _declare("run_s", lambda container: container.starvation or container.timing_starvation, unit="s")
 OOM_KILLS = _declare("oom_kills", lambda container: None)

@@ -38,7 +38,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
 from lab.core.model import Extended
-from lab.core.partial_text import Gap
+from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
 from lab.observe.inside import Sourced
 
@@ -243,21 +243,21 @@ class Field(Declaration[T]):
     shape: Callable[[Keys], Shape] = lambda keys: None
     view: Callable[[T], Any] | None = None
     """Returns what claims read, if they treat a masked or cut value differently than reports do."""
-    doubt: Callable[[T], Gap | None] = lambda item: None
+    why_unknown: Callable[[T], UnknownPart | None] = lambda item: None
     """Returns why the value is not the pod's own, as on a starved node. It is then missing, for that reason."""
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
         """Add the value without its sources."""
         if self.name:
             read = self.view or self.read
-            listed[self.name] = self.doubt(item) or _strip_sources(read(item))
+            listed[self.name] = self.why_unknown(item) or _strip_sources(read(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
         """Yield the rows. A missing value has no source."""
         if not self.applies(item):
             return
-        is_in_doubt = self.doubt(item) is not None
-        content = None if is_in_doubt else self.read(item)
+        is_unknown = self.why_unknown(item) is not None
+        content = None if is_unknown else self.read(item)
         if content == "":
             content = NONE
         owner, stem = self._name_quantity(item, place)
@@ -268,7 +268,7 @@ class Field(Declaration[T]):
             source = ""
             if value is not None:
                 source = leaf.source if isinstance(leaf, Sourced) else self.source(item)
-            number, unit = (None, self.unit) if is_in_doubt else self._convert_for_reports(value)
+            number, unit = (None, self.unit) if is_unknown else self._convert_for_reports(value)
             yield Value(
                 pod=place.pod,
                 quantity=f"{place.step}: {quantity}" if place.step else quantity,

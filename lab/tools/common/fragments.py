@@ -80,7 +80,7 @@ def affects_admission(obj: Object, kind: str | None) -> bool:
     return _ADMISSION.fullmatch(f"{get_group(obj)}/{kind}") is not None
 
 
-def find_doubt(workload: Workload) -> str:
+def explain_partial(workload: Workload) -> str:
     """Return why the real pods may differ from this template, or an empty string."""
     if not is_built_in(workload.owner) and workload.kind != "Rollout":
         return "its controller may add containers or resources; see the real pods with `lab why --live`"

@@ -82,10 +82,10 @@ class ChartTemplates:
 
 def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
     """Return whether a document may contain a pod, and the output has no object of its kind left for it."""
-    doubtful = [document for document in documents if document.may_contain_pod]
+    possible_pods = [document for document in documents if document.may_contain_pod]
     # Helm also prints a template that has only a comment.
-    if not doubtful or not any(map(_CONTENT.search, texts)):
-        return bool(doubtful)
+    if not possible_pods or not any(map(_CONTENT.search, texts)):
+        return bool(possible_pods)
     if len(documents) == 1 and len(documents[0].kinds) < 2:
         return False
     rendered: Counter[str] = Counter()
@@ -94,7 +94,7 @@ def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
     literal = {kind for document in documents for kind in document.kinds}
     foreign = [kind for kind in rendered if kind not in literal]
     # The certain sources of an object come first, and then the loops, which may have made all the rest.
-    for document in sorted(doubtful, key=lambda entry: (bool(entry.scopes), not _is_repeated(entry))):
+    for document in sorted(possible_pods, key=lambda entry: (bool(entry.scopes), not _is_repeated(entry))):
         own = document.pod_kinds or [*document.kinds, *foreign]
         kind = next((kind for kind in own if rendered[kind]), None)
         if kind is None:

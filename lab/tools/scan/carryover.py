@@ -10,19 +10,19 @@ from dataclasses import replace
 
 from lab.tools.inputs.render import Rendering
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis
-from lab.tools.scan.unapplied import doubt, is_finding, lacks_only_requests
+from lab.tools.scan.unapplied import is_finding, lacks_only_requests, mark_possible
 
 _OTHER_VALUES = "the default values do not render this finding, but other values may"
 _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 
 
-def doubt_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, minor: int | None) -> ScanDiagnosis:
+def mark_possible_by_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, minor: int | None) -> ScanDiagnosis:
     """Make an empty block in a chart's output a possible finding if it is harmless only for lack of requests."""
     unit = rendering.find_origin(diagnosis.file)
     if unit is None or not unit.is_chart or not lacks_only_requests(diagnosis):
         return diagnosis
     note = f"the default values request nothing, but any that do make it affected; {_OWN_VALUES}"
-    return doubt(diagnosis, note.format(chart=unit.argument), minor)
+    return mark_possible(diagnosis, note.format(chart=unit.argument), minor)
 
 
 def carry_over(

@@ -36,7 +36,7 @@ from lab.tools.scan.gitlab.config import Runner, is_toml, may_configure_runners,
 from lab.tools.scan.pods import PodDiagnoses
 from lab.tools.scan.rendered import RenderedFindings
 from lab.tools.scan.terraform import find_runner_version, split_heredocs
-from lab.tools.scan.unapplied import doubt_unapplied
+from lab.tools.scan.unapplied import mark_possible_if_unapplied
 
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
@@ -202,7 +202,7 @@ class Scan:
         self._rendered.complete(self._plain)
         if is_final:
             self.report.diagnoses = [
-                doubt_unapplied(entry, self._walker, self.report.minor) for entry in self.report.diagnoses
+                mark_possible_if_unapplied(entry, self._walker, self.report.minor) for entry in self.report.diagnoses
             ]
         self.report.runners = len(self._pods.gitlab.runners)
         # A LimitRange matters only next to pod-level resources.

@@ -29,7 +29,7 @@ from lab.tools.helm.switches import Settings, Switches
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 from lab.tools.scan.facts import EMPTY_BLOCK
 from lab.tools.scan.templates import diagnose_chart, find_block_includes, find_blocks, locate_in_chart
-from lab.tools.scan.unapplied import doubt, lacks_only_requests
+from lab.tools.scan.unapplied import lacks_only_requests, mark_possible
 
 MAX_SEARCHES = 6
 """The most renderings of a chart that look for a finding."""
@@ -211,7 +211,7 @@ class OtherValues:
         note = f"helm renders it with --set {shlex.quote(','.join(settings))}"
         if not finding.affected:
             note += ", and any request then makes it affected"
-            finding = doubt(finding, note, None)
+            finding = mark_possible(finding, note, None)
         finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
         finding = locate_in_chart(finding, self.templates)
         if finding.sources:

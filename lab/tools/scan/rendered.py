@@ -61,7 +61,7 @@ class RenderedFindings:
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.is_chart:
                 diagnosis = locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
-            diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self._report.minor))
+            diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
         self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
 
     def _try_other_values(self) -> None:

@@ -1,4 +1,4 @@
-"""Doubt an empty block that is harmless only until something that the lab has not applied adds requests."""
+"""Warn about an empty block that is harmless only until something that the lab has not applied adds requests."""
 
 from __future__ import annotations
 
@@ -22,22 +22,22 @@ def lacks_only_requests(diagnosis: ScanDiagnosis) -> bool:
     return diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT and not is_finding(diagnosis)
 
 
-def doubt(diagnosis: ScanDiagnosis, note: str, minor: int | None) -> ScanDiagnosis:
+def mark_possible(diagnosis: ScanDiagnosis, note: str, minor: int | None) -> ScanDiagnosis:
     """Make such a pod a possible finding."""
     from lab.tools.scan.templates import REMOVE_BLOCK
 
-    doubted = replace(
+    possible = replace(
         diagnosis, affected=None, classes={}, note=note, effects=BEST_EFFORT_EFFECTS, fixes=(REMOVE_BLOCK,)
     )
-    return adjust_to_cluster(doubted, minor)
+    return adjust_to_cluster(possible, minor)
 
 
-def doubt_unapplied(diagnosis: ScanDiagnosis, walker: Walker, minor: int | None) -> ScanDiagnosis:
-    """Doubt a pod that a kustomization, Argo CD or Flux may give requests."""
+def mark_possible_if_unapplied(diagnosis: ScanDiagnosis, walker: Walker, minor: int | None) -> ScanDiagnosis:
+    """Make a pod a possible finding if a kustomization, Argo CD or Flux may give it requests."""
     if diagnosis.file == "cluster" or diagnosis.stored or not lacks_only_requests(diagnosis):
         return diagnosis
     for file in (diagnosis.file, *(source.file for source in diagnosis.sources)):
         if place := walker.find_unapplied(file, diagnosis.kind, diagnosis.name or ""):
             note = f"it requests nothing, but `{printable(place)}` was not applied and may add requests"
-            return doubt(diagnosis, note, minor)
+            return mark_possible(diagnosis, note, minor)
     return diagnosis

@@ -36,7 +36,7 @@ def has_controller_among(workload: Workload, workloads: Sequence[Workload]) -> b
     return any(other.title in titles and other.namespace == workload.namespace for other in workloads)
 
 
-def find_count_doubt(workload: Workload) -> str:
+def find_count_caveat(workload: Workload) -> str:
     """Return why a workload may use another share of a quota than its submitted pods do, or an empty string."""
     spec = get_mapping(workload.owner, "spec")
     if workload.kind == "DaemonSet" and is_built_in(workload.owner):

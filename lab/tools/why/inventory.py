@@ -13,7 +13,7 @@ from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_co
 from lab.rules.downward_api import list_limit_variables
 from lab.rules.validation import find_validation_errors
 from lab.rules.volumes import list_sized_volumes
-from lab.tools.common.fragments import find_doubt
+from lab.tools.common.fragments import explain_partial
 from lab.tools.why.computing import FINISHED, explain_workload
 from lab.tools.why.explanation import Explanation, remove_advice
 from lab.tools.why.incidents import Incident, read_incidents
@@ -42,7 +42,7 @@ class PodRecord(NamedTuple):
     line: int | None
     replicas: int | None
     is_owned: bool
-    doubt: str
+    why_partial: str
     shape: str
     """The fields that affect resources, as JSON."""
     context: tuple[Object, ...] = ()
@@ -72,7 +72,7 @@ class PodRecord(NamedTuple):
             "namespace": self.namespace,
             "location": {"file": self.file, "line": self.line},
             "replicas": self.replicas,
-            "partial": self.doubt or None,
+            "partial": self.why_partial or None,
         }
 
     def build_workload(self) -> Workload:
@@ -122,12 +122,12 @@ def make_record(workload: Workload) -> PodRecord:
     """Return a record that holds no reference to the parsed object."""
     item = workload.item
     title = workload.subject
-    doubt = find_doubt(workload)
+    why_partial = explain_partial(workload)
     is_pod = workload.is_pod
     status = workload.status
     controller = _find_controller(workload) if is_pod else None
     # An object can have several templates. Only then is it parsed again for their lines.
-    if doubt or workload.owner is not item.value:
+    if why_partial or workload.owner is not item.value:
         _, line = workload.location
     else:
         line = item.first_line
@@ -146,7 +146,7 @@ def make_record(workload: Workload) -> PodRecord:
         line=line,
         replicas=workload.replicas,
         is_owned=bool(controller),
-        doubt=doubt,
+        why_partial=why_partial,
         shape=sys.intern(encode_json(shape)),
         incidents=read_incidents(workload.owner, status) if status else (),
         minors=workload.minors,

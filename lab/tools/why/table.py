@@ -43,8 +43,8 @@ def summarize_all(records: Sequence[PodRecord], explainer: Explainer) -> list[Wo
         if case not in summaries:
             summaries[case] = _summarize(explainer.explain(record, brief=True))
         summary = summaries[case]
-        if record.doubt and summary.qos != ERROR:
-            summary = Summary("unknown", record.doubt)
+        if record.why_partial and summary.qos != ERROR:
+            summary = Summary("unknown", record.why_partial)
         if record.incidents:
             notes = [*_describe_incidents(record, explainer), *summary.notes]
             summary = summary._replace(notes=notes)

@@ -21,7 +21,7 @@ from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.rules.mistakes import find_blank_quantities
 from lab.rules.reasons import Reason
 from lab.terminal import console
-from lab.tools.common.fragments import find_doubt
+from lab.tools.common.fragments import explain_partial
 from lab.tools.inputs.scope import cite
 from lab.tools.why.computing import format_memory
 from lab.tools.why.diagnosis import Diagnosis
@@ -41,8 +41,8 @@ def show_explanation(
     _show_heading(record)
     for diagnosis in diagnoses:
         _show_diagnosis(diagnosis)
-    if record.doubt:
-        console.show(f"Cannot tell the class: {record.doubt}.", "yellow")
+    if record.why_partial:
+        console.show(f"Cannot tell the class: {record.why_partial}.", "yellow")
     if result.error:
         console.show(printable(result.error), "red")
         return
@@ -53,7 +53,7 @@ def show_explanation(
         console.show("No advice: another pod of this workload has a problem.", "dim")
     if result.defaults:
         console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
-    if result.has_placeholders or (record.doubt and not details):
+    if result.has_placeholders or (record.why_partial and not details):
         return
     _show_cgroups(result, details=details, has_actual=has_actual, has_problems=bool(diagnoses))
 
@@ -72,7 +72,7 @@ def _show_heading(record: PodRecord) -> None:
 
 def _show_classes(record: PodRecord, result: Explanation, *, details: bool) -> None:
     """Print the class with its reason and advice, once for adjacent versions that agree on them."""
-    if record.doubt:
+    if record.why_partial:
         prefix = "This template alone: "
     elif result.is_stored:
         prefix = "Stored as "
@@ -96,7 +96,7 @@ def _show_classes(record: PodRecord, result: Explanation, *, details: bool) -> N
         if len(parts) > SHOWN_PARTS and not details:
             parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
         console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
-        if not record.doubt:
+        if not record.why_partial:
             _show_advice(answer.reason, details=details)
 
 
@@ -277,8 +277,8 @@ def list_caveats(workload: Workload) -> list[tuple[str, str]]:
         names = ", ".join(map(cite, objects))
         lines.append((printable(f"With {names}."), ""))
     warnings = []
-    if doubt := find_doubt(workload):
-        warnings.append(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.")
+    if why_partial := explain_partial(workload):
+        warnings.append(f"Cannot tell the class of {title}: {why_partial}. This result is for the template alone.")
     assumptions = [warning.text for warning in workload.warnings]
     for warning in (*assumptions, *find_blank_quantities(workload.spec)):
         warnings.append(f"{title}: {printable(warning)}.")

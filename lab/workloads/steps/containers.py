@@ -8,10 +8,10 @@ from functools import partial
 
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.container_logs import Instance
-from lab.observe.containers import ContainerRecord, Run, count_restarts, find_slowdown, select_events
+from lab.observe.containers import ContainerRecord, Run, count_restarts, find_timing_starvation, select_events
 from lab.observe.pods import Container, ListedPod
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.starved_containers import find_delays
+from lab.observe.starved_containers import find_starved_containers
 from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 
@@ -57,7 +57,7 @@ def read_containers(
     pod: ListedPod, ending: Ending, events: Sequence[Event], waits: Waits, *, now_s: float, counts_unstarted: bool
 ) -> dict[str, StepContainer]:
     """Return the containers of a pod. With ``counts_unstarted``, one that never started has 0 restarts."""
-    delays = find_delays(pod, events, waits, now_s)
+    starved = find_starved_containers(pod, events, waits, now_s)
     containers = {}
     for container in pod.containers:
         name = container.name
@@ -75,8 +75,8 @@ def read_containers(
             exit_code=termination.exit_code if termination else None,
             run_s=run.duration_s if run else None,
             oom_kills=_count_oom_kills(container, ending),
-            delay=delays.get(name),
-            slowdown=find_slowdown(run, waits),
+            starvation=starved.get(name),
+            timing_starvation=find_timing_starvation(run, waits),
             late_kill=_find_late_kill(ending, termination),
             termination=termination,
             logs=ending.logs.get(name),

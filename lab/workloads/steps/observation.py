@@ -57,9 +57,9 @@ class PodSnapshot:
     containers: Mapping[str, StepContainer]
 
     @property
-    def delay(self) -> Starvation | None:
+    def container_starvation(self) -> Starvation | None:
         """The evidence that the node may have decided the state of one of its containers."""
-        return next((container.delay for container in self.containers.values() if container.delay), None)
+        return next((container.starvation for container in self.containers.values() if container.starvation), None)
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -151,7 +151,7 @@ class StepResult:
     snapshot: Snapshot | None
     files: frozenset[str]
     """The names of its raw files that have content, without the number of the step."""
-    slowdown: Starvation | None = None
+    timing_starvation: Starvation | None = None
     """The evidence that work outside the node has distorted its duration."""
 
     @property
@@ -209,9 +209,9 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snaps
     if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
         snapshot = _drop_unlogged_kills(snapshot)
     duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
-    slowdown = None
+    timing_starvation = None
     if snapshot and duration_s:
-        slowdown = waits.find_outside(snapshot.time_s - duration_s, snapshot.time_s)
+        timing_starvation = waits.find_outside(snapshot.time_s - duration_s, snapshot.time_s)
     return StepResult(
         name=step["name"],
         number=number,
@@ -224,7 +224,7 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snaps
         hangs=reader.read_error(own.get("hangs.txt", "").strip()),
         duration_s=duration_s,
         snapshot=snapshot,
-        slowdown=slowdown,
+        timing_starvation=timing_starvation,
         files=frozenset(file for file, text in own.items() if text),
     )
 

@@ -205,8 +205,8 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
                 for instance in instances:
                     log += instance.log.tail
         events = [event for event in step.snapshot.events if event.pod == name]
-        if pod.delay:
-            yield name, f"its probes and its start say nothing, because {pod.delay.describe()}"
+        if pod.container_starvation:
+            yield name, f"its probes and its start say nothing, because {pod.container_starvation.describe()}"
         spec = pod.listed.spec
         for cause in engine.explain(spec, messages, log, events) + engine.explain_jvm_kills(spec, events):
             yield name, cause

@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.partial_text import Gap, PartialList, find_gap, get_visible_start
+from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.containers import sum_restarts
-from lab.observe.starvation import to_gap
+from lab.observe.starvation import to_unknown_part
 from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.rules.messages import REJECTED
 from lab.stages.common import container_values, pod_values
@@ -35,7 +35,7 @@ from lab.workloads.steps.containers import Ending, StepContainer, read_gone_cont
 from lab.workloads.steps.observation import CommandResult, NodeStatus, PodSnapshot, Snapshot, StepResult, StepResults
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
-WATCH_GAP = Gap("may lack a pod, because the watch of the API server had a gap", "measure again")
+WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had a gap", "measure again")
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
@@ -47,16 +47,16 @@ class MeasuredContainer:
     measured: pod_values.PodContainer
 
 
-def _doubt_pod(pod: PodSnapshot) -> Gap | None:
-    return to_gap(pod.delay)
+def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
+    return to_unknown_part(pod.container_starvation)
 
 
-def _doubt_any_pod(state: Snapshot) -> Gap | None:
-    return next(filter(None, map(_doubt_pod, state.pods.values())), None)
+def _check_any_starvation(state: Snapshot) -> UnknownPart | None:
+    return next(filter(None, map(_check_starvation, state.pods.values())), None)
 
 
-def _doubt_hangs(step: StepResult) -> Gap | None:
-    return _doubt_any_pod(step.state) if step.hangs and step.state else None
+def _check_hang_starvation(step: StepResult) -> UnknownPart | None:
+    return _check_any_starvation(step.state) if step.hangs and step.state else None
 
 
 def _locate_hangs(step: StepResult) -> str:
@@ -115,14 +115,14 @@ def _list_preempted(state: Snapshot) -> list[str] | None:
     return list(_list_pods(state, Kind.PREEMPTED)) if state.has_api_events else None
 
 
-def _view_rejected(state: Snapshot) -> list[str] | Gap:
+def _view_rejected(state: Snapshot) -> list[str] | UnknownPart:
     """Only the start of its message tells that a pod was rejected."""
     for pod in state.pods.values():
-        gap = find_gap(pod.message)
+        unknown = find_unknown_part(pod.message)
         start = get_visible_start(pod.message)
         may_be_rejected = start != REJECTED and REJECTED.startswith(start)
-        if gap and may_be_rejected:
-            return replace(gap, remedy="read the pod's reason instead")
+        if unknown and may_be_rejected:
+            return replace(unknown, remedy="read the pod's reason instead")
     return list(_list_pods(state, Kind.REJECTED))
 
 
@@ -139,7 +139,7 @@ def _declare_stream(name: str, stream: str, select: Callable[[CommandResult], st
     def read(step: StepResult) -> str | None:
         is_cut = step.command is not None and stream in step.command.cut
         text = view(step)
-        return None if is_cut or find_gap(text) else text
+        return None if is_cut or find_unknown_part(text) else text
 
     return Field(name, read, _locate_answer, view=view)
 
@@ -173,7 +173,7 @@ SHUTDOWN_TIME = Record[Ending](
             lambda ending: ending.source,
             unit="s",
             rule=SHUTDOWN,
-            doubt=lambda ending: to_gap(ending.starvation),
+            why_unknown=lambda ending: to_unknown_part(ending.starvation),
         )
     ]
 )
@@ -234,7 +234,9 @@ POD = Record[PodSnapshot](
             applies=lambda pod: len(pod.observed.containers) > 1,
         ),
         Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
-        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), doubt=_doubt_pod),
+        Field(
+            "phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), why_unknown=_check_starvation
+        ),
         Field(
             "reason",
             lambda pod: pod.listed.status.reason,
@@ -246,13 +248,18 @@ POD = Record[PodSnapshot](
             "restarts",
             lambda pod: sum_restarts(list(pod.containers.values())),
             lambda pod: pod.locate("containerStatuses"),
-            doubt=_doubt_pod,
+            why_unknown=_check_starvation,
         ),
         Field("resize", lambda pod: pod.listed.resize, lambda pod: pod.locate("conditions")),
     ],
     extras=[
         Include(SHUTDOWN_TIME, lambda pod: pod.ending),
-        Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions"), doubt=_doubt_pod),
+        Field(
+            "ready",
+            lambda pod: pod.listed.status.is_ready,
+            lambda pod: pod.locate("conditions"),
+            why_unknown=_check_starvation,
+        ),
         Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
     ],
     locate=locate_pod,
@@ -329,7 +336,7 @@ STATE = Record[Snapshot](
             lambda state: state.locate_first(Kind.READY) or f"{state.number}-pods.json:1",
             view=_view_newly_ready,
             rule=NOT_COMPARED,
-            doubt=_doubt_any_pod,
+            why_unknown=_check_any_starvation,
         ),
     ],
 )
@@ -349,8 +356,14 @@ STEP = Record[StepResult](
         # These texts contain times and UIDs, so the diff compares only whether there is one.
         Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
         Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
-        Field("hangs", lambda step: step.hangs, _locate_hangs, rule=NOT_COMPARED, doubt=_doubt_hangs),
-        Field("", lambda step: bool(step.hangs), _locate_hangs, quantity="has stuck pods", doubt=_doubt_hangs),
+        Field("hangs", lambda step: step.hangs, _locate_hangs, rule=NOT_COMPARED, why_unknown=_check_hang_starvation),
+        Field(
+            "",
+            lambda step: bool(step.hangs),
+            _locate_hangs,
+            quantity="has stuck pods",
+            why_unknown=_check_hang_starvation,
+        ),
         Include(STATE, lambda step: step.state),
     ],
     extras=[
@@ -360,7 +373,7 @@ STEP = Record[StepResult](
             lambda step: step.locate("duration.txt"),
             unit="s",
             rule=SAMPLED,
-            doubt=lambda step: to_gap(step.slowdown),
+            why_unknown=lambda step: to_unknown_part(step.timing_starvation),
         ),
         Include(COMMAND, lambda step: step if step.action == "exec" else None),
     ],

@@ -6,7 +6,7 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from lab.core.partial_text import Gap
+from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object
 from lab.observe.containers import ContainerRecord
@@ -62,7 +62,7 @@ class WatchedContainer(ContainerRecord):
     message: str = ""
     usage: Usage = Usage()
     log: Mapping[str, float | str | None] | None = None
-    log_view: Mapping[str, float | str | Gap] | None = None
+    log_view: Mapping[str, float | str | UnknownPart] | None = None
     tail: Sequence[str] | None = None
     log_tail: str | None = None
     sources: Mapping[str, str] = field(default_factory=dict)
@@ -114,7 +114,7 @@ class WatchedContainer(ContainerRecord):
     @property
     def is_at_fault(self) -> bool:
         """Whether it has failed in a way that no starved node explains: by an OOM kill, or by its own exit."""
-        if self.delay is None or not self.has_failed:
+        if self.starvation is None or not self.has_failed:
             return self.has_failed
         signalled = {event.container_id for event in self.events if event.kind is Kind.SIGNALLED}
         ended = {event.container_id for event in self.events if event.kind is Kind.TERMINATED}
@@ -191,9 +191,9 @@ class WatchedPod:
         return list(find_node_sized_variables(self.spec, read_pod(self.spec))) if self.spec else []
 
     @property
-    def delay(self) -> Starvation | None:
+    def container_starvation(self) -> Starvation | None:
         """The evidence that the node may have decided the state of one of its containers."""
-        return next((container.delay for container in self.containers.values() if container.delay), None)
+        return next((container.starvation for container in self.containers.values() if container.starvation), None)
 
     @property
     def was_evicted(self) -> bool:

@@ -196,8 +196,8 @@ def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
         return Assessment(Outcome.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
     for name, container in pod.containers.items():
         is_working = container.is_running and not (container.has_failed or container.was_signalled)
-        if container.delay and not (expected.must_complete and is_working):
-            return _cannot_tell(Indication(Cause.STARVED, name, starvation=container.delay))
+        if container.starvation and not (expected.must_complete and is_working):
+            return _cannot_tell(Indication(Cause.STARVED, name, starvation=container.starvation))
     if pod.problem:
         return Assessment(Outcome.NOT_READY if pod.is_problem_own else Outcome.UNKNOWN, (Indication(Cause.OBSTACLE),))
     if killing := _check_signals(pod):
@@ -236,7 +236,7 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
         is_own = oom_kill.limit is Limit.POD and is_derived and container.usage.is_full
         kills.append(Indication(Cause.OOM_KILL, name, limit=Limit.CONTAINER if is_own else oom_kill.limit))
     probe_kill = container.find(Kind.PROBE_KILL)
-    if probe_kill and not container.delay:
+    if probe_kill and not container.was_starved:
         kills.append(Indication(Cause.PROBE_KILL, name, probe=probe_kill.probe))
     if any(event.hook is Hook.POST_START for event in container.events):
         kills.append(Indication(Cause.HOOK_KILL, name))
@@ -244,7 +244,7 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
         yield from kills
     elif container.reason == START_ERROR:
         yield Indication(Cause.START_ERROR, name)
-    elif container.exit_code and not (probe_kill and container.delay):
+    elif container.exit_code and not (probe_kill and container.was_starved):
         yield Indication(Cause.ERROR_EXIT, name)
     elif container.kind == INIT and container.has_succeeded and list_error_codes(container):
         yield Indication(Cause.INIT_RETRY, name)
@@ -271,7 +271,7 @@ def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
         ContainerPhase.TERMINATED,
         ContainerPhase.WAITING,
     )
-    if not has_ended or container.delay or pod.status is None or pod.status.is_finished:
+    if not has_ended or container.starvation or pod.status is None or pod.status.is_finished:
         return False
     if container.kind == SIDECAR:
         return any(other.exit_code is None for other in _select(pod, REGULAR_CONTAINER).values())
@@ -328,7 +328,7 @@ def _check_deadline(pod: WatchedPod, expected: Expectations) -> Assessment | Non
         return None
     own_s = end_s - pod.started_s
     if own_s - _find_probe_slack_s(pod, expected) > expected.deadline_s + ROUNDING_S:
-        if starvation := _find_slowdown(pod):
+        if starvation := _find_timing_starvation(pod):
             return _cannot_tell(Indication(Cause.NEAR_DEADLINE, elapsed_s=own_s, starvation=starvation))
         return Assessment(Outcome.FAILED, (Indication(Cause.DEADLINE, elapsed_s=own_s),))
     if _has_completed(pod) and pod.status and not pod.status.is_finished:
@@ -356,9 +356,9 @@ def _get_spec(pod: WatchedPod, name: str) -> Object:
     return next((container for container in containers if container["name"] == name), {})
 
 
-def _find_slowdown(pod: WatchedPod) -> Starvation | None:
-    slowdowns = [container.slowdown for container in pod.containers.values()]
-    return next(filter(None, [pod.starvation, pod.slow_start, *slowdowns]), None)
+def _find_timing_starvation(pod: WatchedPod) -> Starvation | None:
+    timings = [container.timing_starvation for container in pod.containers.values()]
+    return next(filter(None, [pod.starvation, pod.slow_start, *timings]), None)
 
 
 def _check_containers(pod: WatchedPod, expected: Expectations) -> Assessment | None:

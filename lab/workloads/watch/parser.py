@@ -12,14 +12,14 @@ from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.container_logs import ContainerLog
-from lab.observe.containers import Run, count_restarts, find_slowdown, select_events
+from lab.observe.containers import Run, count_restarts, find_timing_starvation, select_events
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.starved_containers import find_delays
+from lab.observe.starved_containers import find_starved_containers
 from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
@@ -119,8 +119,8 @@ class _Window:
         pod = self.pods[name]
         # Init containers and sidecars come first.
         ordered = sorted(pod.containers, key=lambda container: container.kind == REGULAR_CONTAINER)
-        delays = self._find_delays(pod)
-        containers = {item.name: self._read_container(pod, item, delays.get(item.name)) for item in ordered}
+        starved = self._find_starved_containers(pod)
+        containers = {item.name: self._read_container(pod, item, starved.get(item.name)) for item in ordered}
         usage = self._read_usage(pod, pod.spec, 1)
         containers = _add_oom_kills(containers, usage)
         in_hook = find_running_hook(pod.item, self._api_events)
@@ -157,13 +157,13 @@ class _Window:
         jvm_kills = self._engine.explain_jvm_kills(pod.spec, events)
         return replace(watched, node_causes=self._find_node_causes(pod, watched), jvm_kills=jvm_kills)
 
-    def _find_delays(self, pod: ListedPod) -> dict[str, Starvation]:
+    def _find_starved_containers(self, pod: ListedPod) -> dict[str, Starvation]:
         """A pod that the kubelet has ended, or cannot start for another reason than a timeout, is not merely late."""
         has_container = any(container.status.id for container in pod.containers)
         obstacle = None if has_container else explain_stuck(pod.item, self._warnings)
         if pod.status.reason or (obstacle and not obstacle.is_timeout):
             return {}
-        return find_delays(pod, self._events, self._waits, self.end_s)
+        return find_starved_containers(pod, self._events, self._waits, self.end_s)
 
     def _find_slow_start(self, pod: ListedPod, events: Sequence[Event]) -> Starvation | None:
         period = _find_start_period(events)
@@ -236,9 +236,9 @@ class _Window:
             cpu_s=None if usage_usec is None else usage_usec / 1e6,
         )
 
-    def _read_container(self, pod: ListedPod, container: Container, delay: Starvation | None) -> WatchedContainer:
+    def _read_container(self, pod: ListedPod, container: Container, starvation: Starvation | None) -> WatchedContainer:
         if not container.path:
-            return WatchedContainer(kind=container.kind, delay=delay)
+            return WatchedContainer(kind=container.kind, starvation=starvation)
         status = container.status
         ended = status.last_termination
         phase = self._read_phase(status)
@@ -270,8 +270,8 @@ class _Window:
             status=status,
             sources=self._locate_values(pod, container, instance, log, termination),
             events=_add_counted_kill(pod, container.name, events, usage),
-            delay=delay,
-            slowdown=find_slowdown(run, self._waits),
+            starvation=starvation,
+            timing_starvation=find_timing_starvation(run, self._waits),
             restart_policy=container.spec.get("restartPolicy") or pod.spec.get("restartPolicy", "Always"),
             open_probes=self._find_open_probes(pod, container, events) if phase is ContainerPhase.RUNNING else (),
             cores=self._compute_cores(pod, container, usage),

@@ -78,7 +78,7 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
         elif Kind.SIGNALLED in kinds and probe_kills:
             probes = {f"{event.probe} probe" for event in probe_kills}
             cause = " or ".join(sorted(probes))
-            causes.append(f"{cause} on {container.delay.describe_node()}" if container.delay else cause)
+            causes.append(f"{cause} on {container.starvation.describe_node()}" if container.starvation else cause)
         elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
             causes.append("postStart hook")
         else:
@@ -89,19 +89,19 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
 def list_remarks(pod: WatchedPod) -> list[str]:
     """List what explains the values of a pod."""
     remarks = [pod.problem] if pod.problem else []
-    if pod.delay:
-        remarks.insert(0, pod.delay.explain())
+    if pod.container_starvation:
+        remarks.insert(0, pod.container_starvation.explain())
     for name, container in pod.containers.items():
         if container.exit_code != 0 and container.message not in pod.problem:
             remarks.append(f"{name}: {container.message.strip()}")
         for event in container.events:
             if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
-                starvation = container.delay or _find_passing_starvation(pod, container)
+                starvation = container.starvation or _find_passing_starvation(pod, container)
                 place = f", on {starvation.describe_node()}" if starvation else ""
                 remarks.append(f"{name}{place}: {event.message}")
         if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
-        if _was_killed_while_starting(pod, container) and not container.delay:
+        if _was_killed_while_starting(pod, container) and not container.was_starved:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
         if any(map(_DNS_ERROR.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"

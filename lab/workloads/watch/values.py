@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import Extended
-from lab.core.partial_text import UNKNOWN_KEYS, Gap, find_gap
+from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
 from lab.observe.containers import ContainerRecord, sum_restarts
 from lab.observe.inside import Sourced
-from lab.observe.starvation import to_gap
+from lab.observe.starvation import to_unknown_part
 from lab.stages.common import container_values
 from lab.stages.common.declarations import (
     NOT_COMPARED,
@@ -65,8 +65,8 @@ def _include(*fields: Field[ContainerRecord], table_order: int = 0) -> Include[W
     return Include(record, lambda item: item.record)
 
 
-def _doubt_pod(pod: WatchedPod) -> Gap | None:
-    return to_gap(pod.delay)
+def _check_starvation(pod: WatchedPod) -> UnknownPart | None:
+    return to_unknown_part(pod.container_starvation)
 
 
 def _locate_usage(item: WatchedPodContainer) -> str:
@@ -97,10 +97,10 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
     """Return the median of quantities, and any other value only if all repetitions agree."""
     if all(isinstance(value, dict) for value in values):
         return _combine_records(values)
-    gaps = [gap for gap in map(find_gap, values) if gap]
+    unknowns = [unknown for unknown in map(find_unknown_part, values) if unknown]
     # Whether the repetitions agree depends on what is hidden.
-    if gaps and len(values) > 1:
-        return gaps[0]
+    if unknowns and len(values) > 1:
+        return unknowns[0]
     if all(value == values[0] for value in values):
         return values[0]
     # A median of 0 would hide the repetitions in which the container failed.
@@ -181,11 +181,11 @@ POD = Record[WatchedPod](
     extras=[
         Alias(Field("status_class", lambda pod: pod.qos)),
         Alias(Field("class", lambda pod: pod.qos)),
-        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status, doubt=_doubt_pod),
+        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status, why_unknown=_check_starvation),
         Field("reason", lambda pod: pod.status and pod.status.reason, _locate_status),
         Field("message", lambda pod: pod.message, _locate_status, rule=NOT_COMPARED),
-        Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status, doubt=_doubt_pod),
-        Field("restarts", _count_restarts, _locate_status, rule=NOT_COMPARED, doubt=_doubt_pod),
+        Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status, why_unknown=_check_starvation),
+        Field("restarts", _count_restarts, _locate_status, rule=NOT_COMPARED, why_unknown=_check_starvation),
     ],
     locate=lambda place, name, pod: replace(place, pod=name, title=POD_TITLE),
 )

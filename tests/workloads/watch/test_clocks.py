@@ -42,7 +42,7 @@ def test_the_clock_of_this_machine_changes_no_pod(lead_s):
 @pytest.mark.parametrize("lead_s", [-3600, 3600])
 def test_a_busy_machine_is_found_without_samples_of_the_node(lead_s):
     raw = starve(move_lab_clock(WATCH, lead_s), read_start_s(WATCH) + lead_s)
-    assert stage.parse(raw).runs[0]["probe-5"].delay.was_seen
+    assert stage.parse(raw).runs[0]["probe-5"].container_starvation.was_seen
 
 
 @pytest.mark.parametrize("year", [2001, 2101])

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from lab.core.model import Verdict
-from lab.core.partial_text import CUT, Gap
+from lab.core.partial_text import CUT, UnknownPart
 from lab.workloads.watch import stage
 from lab.workloads.watch.outcome import decide as decide_outcome
 from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
@@ -59,7 +59,7 @@ def damage(raw, *changes):
     return raw
 
 
-MASKED = Gap("hides key user of Secret db", min_length=1)
+MASKED = UnknownPart("hides key user of Secret db", min_length=1)
 
 
 def read_container(raw, pod, container="app"):

@@ -99,12 +99,12 @@ def read_life(raw, name):
 
 
 @pytest.mark.parametrize(
-    ("name", "doubt"), [("polite", "how fast"), ("deaf", "whether it stops cleanly"), ("overrun", "whether it stops")]
+    ("name", "caveat"), [("polite", "how fast"), ("deaf", "whether it stops cleanly"), ("overrun", "whether it stops")]
 )
-def test_a_slow_shutdown_on_a_starved_node_is_not_blamed(name, doubt):
+def test_a_slow_shutdown_on_a_starved_node_is_not_blamed(name, caveat):
     ((clause, remedy),) = shutdown.list_problems(read_life(starve_watch(LIFE), name))
 
-    assert f"cannot tell {doubt}" in clause
+    assert f"cannot tell {caveat}" in clause
     assert remedy.startswith("The node ran at 25% of its speed")
 
 

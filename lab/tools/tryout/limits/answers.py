@@ -35,12 +35,12 @@ def describe_found(search: Search, target: Target, expected: Expectations) -> tu
     last = choice.list_survivors(item.trials)[-1]
     outcome = "completed" if last.has_completed else f"survived {last.duration_s:g} s"
     text = f"{outcome} with a memory limit of {format_limit(last.limit_mib)}"
-    doubts = _list_doubts(search, target) + _describe_reservations(search, target, expected)
+    caveats = _list_caveats(search, target) + _describe_reservations(search, target, expected)
     if item.limit_mib < last.limit_mib:
         margin = _describe_margin(last.limit_mib, choice.find_need(item.trials))
-        return f"{text}. {margin} That limit grew by as much as those of its containers.", doubts
+        return f"{text}. {margin} That limit grew by as much as those of its containers.", caveats
     if item.limit_mib == item.trials[0].limit_mib:
-        return _describe_as_written(search, target, f"{text}, as written.", doubts)
+        return _describe_as_written(search, target, f"{text}, as written.", caveats)
     need = choice.find_need(item.trials)
     sentences = [f"{text}.", _describe_margin(last.limit_mib, need)]
     floor = choice.find_floor(item.trials)
@@ -49,10 +49,10 @@ def describe_found(search: Search, target: Target, expected: Expectations) -> tu
     if last.limit_mib >= WASTE * need.size_mib:
         sentences += _explain_minimum(search, target, last.limit_mib)
     if item.obstacle and last.limit_mib < need.size_mib * (1 + MARGIN):
-        doubts.insert(
+        caveats.insert(
             0, f"The margin is below {MARGIN * 100:g} % because {item.obstacle.reason}: {item.obstacle.remedy}."
         )
-    return " ".join(sentences), doubts
+    return " ".join(sentences), caveats
 
 
 def _describe_reservations(search: Search, target: Target, expected: Expectations) -> list[str]:
@@ -114,23 +114,23 @@ def describe_idle(search: Search, target: Target) -> str:
     return " ".join(sentences)
 
 
-def _describe_as_written(search: Search, target: Target, text: str, doubts: list[str]) -> tuple[str, list[str]]:
+def _describe_as_written(search: Search, target: Target, text: str, caveats: list[str]) -> tuple[str, list[str]]:
     item = search.targets[target]
     survivors = [trial for trial in choice.list_survivors(item.trials) if trial.limit_mib == item.limit_mib]
     peak_mib = max(trial.peak_mib or 0 for trial in survivors)
     final_mib = max(trial.final_mib or 0 for trial in survivors)
     if not peak_mib:
-        return text, ["Its peak was not measured, so the lab cannot tell the margin.", *doubts]
+        return text, ["Its peak was not measured, so the lab cannot tell the margin.", *caveats]
     need = Need(final_mib, Basis.SHARED_MEMORY) if final_mib > peak_mib else Need(peak_mib, Basis.PEAK)
     if item.limit_mib < need.size_mib * (1 + MARGIN):
         advice = f"The lab keeps a limit that works: for {MARGIN * 100:g} %, write a higher one and search again."
-        doubts = [advice, *doubts]
+        caveats = [advice, *caveats]
     elif lower_mib := choice.suggest_lower(item.limit_mib, need):
         request_mib = read_mib(search.rounds[0], target, "requests") or 0
         fields = "request and limit" if request_mib > lower_mib else "limit"
         advice = f"To test a lower one, set its memory {fields} to {format_limit(lower_mib)} and search again."
-        doubts = [f"That limit is far above what it used. {advice}", *doubts]
-    return f"{text} {_describe_margin(item.limit_mib, need)}", doubts
+        caveats = [f"That limit is far above what it used. {advice}", *caveats]
+    return f"{text} {_describe_margin(item.limit_mib, need)}", caveats
 
 
 def _describe_margin(limit_mib: float, need: Need) -> str:
@@ -151,33 +151,35 @@ def _explain_minimum(search: Search, target: Target, limit_mib: float) -> list[s
     return []
 
 
-def _list_doubts(search: Search, target: Target) -> list[str]:
+def _list_caveats(search: Search, target: Target) -> list[str]:
     trials = search.targets[target].trials
-    doubts = []
+    caveats = []
     failures = choice.list_failures(trials)
     for number, trial in enumerate(trials, start=1):
         if trial.outcome is TrialOutcome.FAILED and trial not in failures:
-            doubts.append(f"It failed in round {number}, but not again {describe_limit(trial.limit_mib)}.")
+            caveats.append(f"It failed in round {number}, but not again {describe_limit(trial.limit_mib)}.")
     floor = choice.find_floor(trials)
     if floor and floor.failed_with:
-        doubts.append(f"That failure may have been caused by {', '.join(floor.failed_with)}, so less may be enough.")
+        caveats.append(f"That failure may have been caused by {', '.join(floor.failed_with)}, so less may be enough.")
     last = choice.list_survivors(trials)[-1]
     cached_mib = last.cached_peak_mib or 0
     has_large_cache = cached_mib > (last.peak_mib or 0) * (1 + MARGIN) and cached_mib * (1 + MARGIN) > last.limit_mib
     if has_large_cache and choice.find_need(trials).basis is not Basis.CACHED_PEAK:
-        doubts.append(f"With the page cache it used {format_size(cached_mib)}, so it may have less room for its files.")
+        caveats.append(
+            f"With the page cache it used {format_size(cached_mib)}, so it may have less room for its files."
+        )
     broken = search.select(Standing.AT_BOUND, Standing.OTHER_PROBLEM)
     if names := [other.title for other in search.list_related(target) if other in broken]:
-        doubts.append(f"It may need more once {', '.join(names)} works.")
+        caveats.append(f"It may need more once {', '.join(names)} works.")
     listening = _find_last_survived(search, target).list_listening(target.pod)
     if len(listening) > 1 and target.container in listening:
-        doubts.append(f"The lab cannot tell which of {', '.join(listening)} served the pod's traffic.")
+        caveats.append(f"The lab cannot tell which of {', '.join(listening)} served the pod's traffic.")
     if last.peak_mib is None and search.targets[target].limit_mib != trials[0].limit_mib:
-        doubts.append("Its peak was not measured.")
+        caveats.append("Its peak was not measured.")
     samples = [sample for watch in search.rounds for sample in watch.list_samples(*target)]
     if samples and not has_pressure_counters(samples):
-        doubts.append("The kernel has no pressure counters, so the lab cannot tell whether it stalls on memory.")
-    return doubts
+        caveats.append("The kernel has no pressure counters, so the lab cannot tell whether it stalls on memory.")
+    return caveats
 
 
 def explain_no_limit(search: Search, target: Target) -> str:

@@ -166,8 +166,8 @@ class Search:
         """Return whether another limit of the same pod was still being searched for in the last round."""
         for other, item in self.targets.items():
             trial = item.trials[-1]
-            is_in_doubt = trial.outcome is TrialOutcome.UNDECIDED and not is_cut_short(trial)
-            is_unresolved = trial.outcome.is_failure or is_in_doubt or trial.outcome is TrialOutcome.STARVED
+            is_uncertain = trial.outcome is TrialOutcome.UNDECIDED and not is_cut_short(trial)
+            is_unresolved = trial.outcome.is_failure or is_uncertain or trial.outcome is TrialOutcome.STARVED
             if other.pod == target.pod and len(item.trials) == len(self.rounds) and is_unresolved:
                 return True
         return False

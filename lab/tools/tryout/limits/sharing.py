@@ -50,8 +50,8 @@ def assign_limits(searches: Searches, room: Room) -> None:
         item = searches[target]
         if target not in probes:
             limits[target] = _grant(item, target, item.wish.limit_mib, limits, room, trying)
-            is_in_doubt = item.trials[-1].outcome in (TrialOutcome.UNDECIDED, TrialOutcome.BLOCKED)
-            if item.wish.purpose is not Purpose.CONFIRM and not (item.is_waiting or item.is_given_up or is_in_doubt):
+            is_uncertain = item.trials[-1].outcome in (TrialOutcome.UNDECIDED, TrialOutcome.BLOCKED)
+            if item.wish.purpose is not Purpose.CONFIRM and not (item.is_waiting or item.is_given_up or is_uncertain):
                 trying.append(target)
     share_mib = room.measure_free(limits) / max(1, len(probes))
     for target in probes:

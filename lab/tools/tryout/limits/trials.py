@@ -102,8 +102,8 @@ def _find_failure(watch: Round, pod_name: str, names: Sequence[str], trial: Tria
     unhealthy = [pod.containers[name] for name in names if not _is_healthy(watch, pod_name, name)]
     if not unhealthy:
         return None
-    if pod.delay and not any(container.is_at_fault for container in pod.containers.values()):
-        detail = f"the lab cannot tell whether it works, because {pod.delay.explain()}"
+    if pod.container_starvation and not any(container.is_at_fault for container in pod.containers.values()):
+        detail = f"the lab cannot tell whether it works, because {pod.container_starvation.explain()}"
         is_slow = not any(container.has_failed for container in unhealthy)
         return replace(trial, outcome=TrialOutcome.STARVED, detail=detail, is_slow=is_slow)
     has_run = any(container.was_created for container in unhealthy)

@@ -39,19 +39,19 @@ _REMEDIES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """The outcome of a workload's pod on one version. ``doubts`` are clauses about its memory."""
+    """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory."""
 
     watch: Round
     name: str
     assessment: Assessment
-    doubts: Sequence[str]
+    caveats: Sequence[str]
 
     @classmethod
     def from_round(cls, watch: Round, name: str, expected: Expectations) -> Answer:
         """Judge a pod."""
         assessment = decide(watch.pods[name], expected)
         return cls(
-            watch=watch, name=name, assessment=assessment, doubts=list(_iter_memory_doubts(watch, name, assessment))
+            watch=watch, name=name, assessment=assessment, caveats=list(_iter_memory_caveats(watch, name, assessment))
         )
 
     @property
@@ -62,7 +62,7 @@ class Answer:
     @property
     def is_qualified(self) -> bool:
         """Whether there is more to say than its outcome."""
-        remarks = (self.assessment.reservations, self.doubts, shutdown.list_problems(self.pod), self.pod.starvation)
+        remarks = (self.assessment.reservations, self.caveats, shutdown.list_problems(self.pod), self.pod.starvation)
         return any(remarks) or bool(list_low_requests(self.watch, self.name))
 
 
@@ -116,13 +116,13 @@ def _describe_answer(answer: Answer) -> str:
     text = describe_outcome(answer.pod, assessment).rstrip(". ")
     if assessment.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):
         text += ", but it started before all other pods were ready"
-    if not answer.doubts:
+    if not answer.caveats:
         return text
     joint = "but" if assessment.is_plain else "and"
-    return f"{text}, {joint} {'; '.join(answer.doubts)}"
+    return f"{text}, {joint} {'; '.join(answer.caveats)}"
 
 
-def _iter_memory_doubts(watch: Round, pod: str, assessment: Assessment) -> Iterator[str]:
+def _iter_memory_caveats(watch: Round, pod: str, assessment: Assessment) -> Iterator[str]:
     for name in _list_thrashing(watch, pod):
         thrashing = watch.find_thrashing(pod, name)
         assert thrashing is not None

@@ -132,7 +132,7 @@ def _measure_stop(pod: WatchedPod, name: str) -> Measurement:
     stop = pod.shutdown.containers.get(name) if pod.shutdown else None
     if pod.shutdown is None or stop is None:
         return Measurement()
-    if stop.end_s is None or stop.exit_code is None or shutdown.is_in_doubt(pod.shutdown):
+    if stop.end_s is None or stop.exit_code is None or shutdown.is_uncertain(pod.shutdown):
         return Measurement.from_text(NOT_MEASURED)
     if stop.was_killed or stop.is_oom_killed:
         return Measurement.from_text("killed")
@@ -159,7 +159,7 @@ def _mark_starvation(starvation: Starvation | None) -> str:
 
 
 def _measure_shutdown(end: Shutdown) -> Measurement:
-    place = _mark_starvation(end.starvation) if shutdown.is_in_doubt(end) else ""
+    place = _mark_starvation(end.starvation) if shutdown.is_uncertain(end) else ""
     if not end.has_ended:
         return Measurement(f"not over after {end.wait_s:.0f} s{place}", (False, place))
     if not end.containers:

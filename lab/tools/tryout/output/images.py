@@ -152,7 +152,7 @@ def _list_remarks(answer: Answer) -> list[str]:
     pod = answer.pod
     remarks = list(pod.node_sized_variables)
     if console.is_verbose() or not answer.assessment.is_plain:
-        repeated = [printable(pod.problem), pod.delay.explain() if pod.delay else ""]
+        repeated = [printable(pod.problem), pod.container_starvation.explain() if pod.container_starvation else ""]
         remarks += [text for text in events.list_remarks(pod) if text not in repeated]
     for name, container in pod.containers.items():
         causes = stage.list_exit_causes(container)
@@ -269,5 +269,5 @@ def _iter_starvation(answers: Sequence[Answer]) -> Iterator[tuple[Starvation, st
                 yield indication.starvation, f"For a part of the watch, {indication.starvation.explain()}."
     for answer in answers:
         end = answer.pod.shutdown
-        if end and end.starvation and shutdown.is_in_doubt(end):
+        if end and end.starvation and shutdown.is_uncertain(end):
             yield end.starvation, f"During the shutdown, {end.starvation.explain()}."

@@ -171,9 +171,9 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs:
     for name in idle:
         console.show(printable(f"{title}: {_name_target(name)} {describe_idle(search, Target(pod, name))}"), "yellow")
     for name in found:
-        text, doubts = describe_found(search, Target(pod, name), read_expectations(workload))
-        line = " ".join([f"{title}: {_name_target(name)} {text}", *doubts])
-        console.show(printable(line), "yellow" if doubts else "green")
+        text, caveats = describe_found(search, Target(pod, name), read_expectations(workload))
+        line = " ".join([f"{title}: {_name_target(name)} {text}", *caveats])
+        console.show(printable(line), "yellow" if caveats else "green")
     for sentence in advice.list_low_requests(search.rounds[-1], pod):
         console.show(printable(sentence), "yellow")
     changes = list_changes(search.rounds[0], search.limits, pod)

@@ -16,7 +16,7 @@ from lab.stages.common.quota_records import STUCK, Home, Quota, read_homes
 from lab.terminal import console
 from lab.tools.inputs.scope import cite
 from lab.tools.tryout.namespaces import get_name
-from lab.tools.tryout.rollouts import find_count_doubt, has_controller_among
+from lab.tools.tryout.rollouts import find_count_caveat, has_controller_among
 
 LIMITS = (
     "Quotas count the admitted replicas of the input, and one rollout of an unchanged pod at a time. "
@@ -40,7 +40,7 @@ def show(workloads: Sequence[Workload], readings: Sequence[Reading]) -> None:
         members = [by_pod[pod] for pod in next(iter(homes.values())).pods]
         _show_quotas(members[0], homes)
         _show_stuck(by_pod, homes)
-        _show_doubts(members, admissions)
+        _show_caveats(members, admissions)
     console.show(LIMITS, "dim")
 
 
@@ -85,18 +85,18 @@ def _show_stuck(by_pod: Mapping[str, Workload], homes: Mapping[str, Home]) -> No
         console.show(printable(line), "bold red")
 
 
-def _show_doubts(members: Sequence[Workload], admissions: Sequence[Mapping[str, Admission]]) -> None:
-    doubts = []
+def _show_caveats(members: Sequence[Workload], admissions: Sequence[Mapping[str, Admission]]) -> None:
+    caveats = []
     for workload in members:
         if has_controller_among(workload, members):
             continue
         name = make_pod_name(workload)
         if workload.parallel_pods and not all(_is_complete(by_pod.get(name)) for by_pod in admissions):
-            doubts.append((INCOMPLETE, workload.title))
-        elif doubt := find_count_doubt(workload):
-            doubts.append((doubt, workload.title))
-    for doubt, titles in group_pairs(doubts).items():
-        console.show(printable(f"{', '.join(titles)}: {doubt}."), "yellow")
+            caveats.append((INCOMPLETE, workload.title))
+        elif caveat := find_count_caveat(workload):
+            caveats.append((caveat, workload.title))
+    for caveat, titles in group_pairs(caveats).items():
+        console.show(printable(f"{', '.join(titles)}: {caveat}."), "yellow")
 
 
 def _is_complete(admission: Admission | None) -> bool:

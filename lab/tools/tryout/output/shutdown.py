@@ -16,7 +16,7 @@ LONGER_GRACE = "Raise terminationGracePeriodSeconds."
 MORE_MEMORY = "It needs more memory to shut down."
 
 
-def is_in_doubt(shutdown: Shutdown) -> bool:
+def is_uncertain(shutdown: Shutdown) -> bool:
     """Return whether a shutdown was slow on a starved node. A quick one needs no excuse."""
     if shutdown.starvation is None:
         return False
@@ -39,12 +39,12 @@ def format_stop(pod: WatchedPod, container: str) -> str:
 def list_problems(pod: WatchedPod, *, is_brief: bool = False) -> list[tuple[str, str]]:
     """Return what went wrong in the shutdown: a clause, and the advice for it if there is any.
 
-    ``is_brief`` leaves out the figures of a starved node, and a clean stop whose time they put in doubt.
+    ``is_brief`` leaves out the figures of a starved node, and a clean stop whose time they make uncertain.
     """
     shutdown = pod.shutdown
     if shutdown is None:
         return []
-    if shutdown.starvation and is_in_doubt(shutdown):
+    if shutdown.starvation and is_uncertain(shutdown):
         return _list_problems_when_starved(pod, shutdown, shutdown.starvation, is_brief=is_brief)
     if pod.in_hook and not shutdown.has_ended:
         clause = f"it was still there after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"

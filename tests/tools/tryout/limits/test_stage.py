@@ -518,10 +518,10 @@ def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answe
 def starved_if_unready(monkeypatch):
     starvation = Starvation(cause=Cause.MACHINE, seconds=12, waited_s=9, ran_s=3, other_cores=1.7)
 
-    def find_delays(listed, *_):
+    def find_starved_containers(listed, *_):
         return {item.name: starvation for item in listed.containers if item.status.is_running and not item.status.ready}
 
-    monkeypatch.setattr(parser, "find_delays", find_delays)
+    monkeypatch.setattr(parser, "find_starved_containers", find_starved_containers)
 
 
 def test_a_round_on_a_starved_node_is_repeated_with_the_same_limit(answer, starved_if_unready):

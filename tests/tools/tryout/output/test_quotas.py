@@ -43,7 +43,7 @@ def test_only_stuck_rollouts_are_repeated_under_the_quota(tmp_path, capsys):
 
 
 @pytest.mark.parametrize(
-    ("workload", "doubt"),
+    ("workload", "caveat"),
     [
         (make_workload("x", 100), "Deployment x: counted once, as it sets no replicas; cannot tell"),
         (make_workload("x", 100, "DaemonSet"), "DaemonSet x: counted once, but it has a pod on every node"),
@@ -54,8 +54,8 @@ def test_only_stuck_rollouts_are_repeated_under_the_quota(tmp_path, capsys):
         (make_workload("x", 2000, replicas=1), "Deployment x: not all of its pods are counted"),
     ],
 )
-def test_an_uncertain_share_of_a_quota_is_named(tmp_path, capsys, workload, doubt):
-    assert doubt in show_quotas([workload], tmp_path, capsys)
+def test_an_uncertain_share_of_a_quota_is_named(tmp_path, capsys, workload, caveat):
+    assert caveat in show_quotas([workload], tmp_path, capsys)
 
 
 def test_substitutions_take_one_line(capsys, monkeypatch):
