@@ -94,7 +94,7 @@ def report(folder):
         rows = []
         for (cores, pattern), pairs in read_pairs(attempt.raw()).items():
             ratios = [empty.cores["target-container"] / plain.cores["target-container"] for plain, empty in pairs]
-            others = [usage.controller.other_cores for pair in pairs for usage in pair]
+            others = [usage.machine_load.other_cores for pair in pairs for usage in pair]
             received = statistics.median(plain.cores["target-container"] for plain, _ in pairs)
             spread = f"{min(ratios):.3f} to {max(ratios):.3f}"
             seen = f"{min(others):.2f} to {max(others):.2f}"

@@ -14,7 +14,7 @@ from lab.stages.common.context import StageContext
 from lab.tools.tryout import adhoc
 from tests.manifest_helper import parse_workloads
 
-HOME = "lab-home-1"
+QUOTA_NAMESPACE = "lab-home-1"
 INVALID = "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0"
 
 
@@ -47,7 +47,7 @@ class Server:
         stdout = ""
         stderr = ""
         if " get pods " in line:
-            names = self.pods if HOME in command.argv else []
+            names = self.pods if QUOTA_NAMESPACE in command.argv else []
             stdout = json.dumps({"items": [{"metadata": {"name": name}} for name in names]})
         elif line.endswith("/resourcequotas"):
             stdout = json.dumps({"items": [self._read_quota()]})
@@ -91,7 +91,7 @@ class Server:
         return json.dumps({"spec": spec}), ""
 
     def _judge(self, pod, used):
-        if pod["metadata"]["namespace"] != HOME or used + _read_millicores(pod) <= self.hard:
+        if pod["metadata"]["namespace"] != QUOTA_NAMESPACE or used + _read_millicores(pod) <= self.hard:
             return ""
         return f'Error from server (Forbidden): pods "{pod["metadata"]["name"]}" is forbidden: exceeded quota: budget\n'
 

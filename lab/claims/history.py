@@ -57,7 +57,7 @@ class ClaimFile:
         return [claim for claim in self.claims if claim.line in lines]
 
     @property
-    def uncountable_reasons(self) -> tuple[str, ...]:
+    def exclusion_reasons(self) -> tuple[str, ...]:
         """The reasons why an attempt started now would be invalid."""
         if self.state == "clean":
             return ()

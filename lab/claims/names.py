@@ -9,10 +9,10 @@ from typing import TypeGuard
 from lab.claims.language import Claim, list_expressions
 from lab.stages.common.declarations import Each, Shape
 
-Scope = Mapping[str, Shape]
+Variables = Mapping[str, Shape]
 
 
-def find_unknown_names(claim: Claim, shape: Scope) -> list[str]:
+def find_unknown_names(claim: Claim, shape: Variables) -> list[str]:
     """Describe every name that the view cannot have."""
     errors: list[str] = []
     for expression in list_expressions(claim):
@@ -30,34 +30,34 @@ def _get_key(node: ast.AST) -> str | None:
     return None
 
 
-def _resolve(node: ast.AST, scope: Scope, errors: list[str]) -> Shape:
+def _resolve(node: ast.AST, variables: Variables, errors: list[str]) -> Shape:
     """Return the shape of an expression's value, or None if anything may be read from it."""
     if isinstance(node, ast.Name):
-        if node.id not in scope:
-            available = ", ".join(sorted(scope))
+        if node.id not in variables:
+            available = ", ".join(sorted(variables))
             errors.append(f"unknown name {node.id}; available: {available}")
-        return scope.get(node.id)
+        return variables.get(node.id)
     if isinstance(node, ast.Attribute | ast.Subscript):
         if isinstance(node, ast.Subscript):
-            _resolve(node.slice, scope, errors)
-        return _select(node, _resolve(node.value, scope, errors), errors)
+            _resolve(node.slice, variables, errors)
+        return _select(node, _resolve(node.value, variables, errors), errors)
     if isinstance(node, ast.ListComp | ast.GeneratorExp):
         for clause in node.generators:
-            items = _resolve(clause.iter, scope, errors)
+            items = _resolve(clause.iter, variables, errors)
             # Iterating over a mapping gives its keys.
             item = items.item if _is_list(items) else None
             variable = str(_get_key(clause.target))
-            scope = {**scope, variable: item}
+            variables = {**variables, variable: item}
             for test in clause.ifs:
-                _resolve(test, scope, errors)
-        _resolve(node.elt, scope, errors)
+                _resolve(test, variables, errors)
+        _resolve(node.elt, variables, errors)
         return None
     if isinstance(node, ast.Call):
         children: list[ast.AST] = [*node.args, *node.keywords]
     else:
         children = list(ast.iter_child_nodes(node))
     for child in children:
-        _resolve(child, scope, errors)
+        _resolve(child, variables, errors)
     return None
 
 

@@ -9,7 +9,7 @@ from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
 from lab.experiment import Experiment
-from lab.results.choice import choose, explain_other_inputs, format_attempt, get_slot
+from lab.results.choice import choose, explain_other_inputs, format_attempt, get_choice_key
 from lab.results.identity.stored import list_changes
 from lab.results.importing import Offer, count_offers, plan_import, store_offers
 from lab.results.store import Attempt, Store
@@ -46,11 +46,11 @@ def _list_all(store: Store) -> list[Attempt]:
 
 def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> list[str]:
     """Return why the summary would refuse the results afterwards, or would lose one that fits the user's files."""
-    before = {get_slot(attempt): attempt for attempt in _choose_own(known, experiment)}
+    before = {get_choice_key(attempt): attempt for attempt in _choose_own(known, experiment)}
     after = _choose_own([*known, *new], experiment)
     problems = explain_other_inputs(after, experiment)
     for attempt in after:
-        old = before.get(get_slot(attempt), attempt)
+        old = before.get(get_choice_key(attempt), attempt)
         if old is attempt or list_changes(old, experiment):
             continue
         if changes := list_changes(attempt, experiment):
@@ -69,17 +69,17 @@ def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], exper
     shown = {attempt.measurement for attempt in _choose_own([*known, *new], experiment)}
     if replaced := sum(attempt.measurement not in shown for attempt in before):
         console.note(f"--add: {count(replaced, 'attempt')} of yours replaced by a newer one.")
-    slots = {get_slot(attempt) for attempt in before if attempt.measurement in shown}
-    valid = [attempt for attempt in new if attempt.countable and not attempt.is_reference]
-    if older := sum(get_slot(attempt) in slots for attempt in valid):
+    keys = {get_choice_key(attempt) for attempt in before if attempt.measurement in shown}
+    valid = [attempt for attempt in new if attempt.is_counted and not attempt.is_reference]
+    if older := sum(get_choice_key(attempt) in keys for attempt in valid):
         console.note(f"--add: {count(older, 'added attempt')} older than yours, and in no table.")
 
 
 def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:
     tally = count_offers(offers, known)
     added = f"{count(tally.added, 'attempt')} added"
-    if reference := sum(offer.is_new and offer.attempt.countable and offer.attempt.is_reference for offer in offers):
+    if reference := sum(offer.is_new and offer.attempt.is_counted and offer.attempt.is_reference for offer in offers):
         added += f" ({reference} as reference, because they came with the lab)"
-    console.note(f"--add: {added}, {tally.duplicates} already here, {tally.uncountable.total()} not counted.")
-    for reason, number in tally.uncountable.items():
+    console.note(f"--add: {added}, {tally.duplicates} already here, {tally.exclusions.total()} not counted.")
+    for reason, number in tally.exclusions.items():
         console.warn(f"{count(number, 'attempt')} not counted: {reason}")

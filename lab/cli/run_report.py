@@ -129,7 +129,7 @@ class RunReport:
         if self.plan.options.quick:
             self._say(f"A quick run does not count. Raw output: {store.root / '_smoke'}")
             return
-        for reason in _list_uncountable_reasons(readings):
+        for reason in _list_exclusion_reasons(readings):
             self._say(f"Not counted: {reason}.")
         analyses, selection = update_summary(self.lab)
         if set_aside := selection.describe_set_aside():
@@ -140,7 +140,7 @@ class RunReport:
         else:
             for analysis in superseded:
                 self._say(analysis.describe_release())
-        if any(reading.countable for reading in readings):
+        if any(reading.is_counted for reading in readings):
             self._say(f"Summary: {store.root / 'summary.md'}")
 
     def _show_next_step(self, readings: Sequence[Reading]) -> None:
@@ -258,10 +258,10 @@ def _was_starved_beside_others(reading: Reading) -> bool:
     return False
 
 
-def _list_uncountable_reasons(readings: Sequence[Reading]) -> list[str]:
+def _list_exclusion_reasons(readings: Sequence[Reading]) -> list[str]:
     reasons = []
     for reading in readings:
-        for reason in reading.uncountable_reasons:
+        for reason in reading.exclusion_reasons:
             if reason not in reasons:
                 reasons.append(reason)
     return reasons

@@ -268,7 +268,7 @@ class Experiment:
         return self._renderings[key]
 
     @cached_property
-    def legacy_twin(self) -> Experiment:
+    def with_legacy_rendering(self) -> Experiment:
         """The same experiment with ``renders_legacy``."""
         return replace(self, renders_legacy=True)
 

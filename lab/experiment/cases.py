@@ -41,7 +41,7 @@ class Case(TemplateCase, frozen=True):
     """The kind, name and location of its manifest."""
     new_volumes: tuple[str, ...] = ()
     """The volumes for which its StatefulSet creates an empty filesystem."""
-    home: str = ""
+    quota_namespace: str = ""
     """The namespace in which the API server judges the original, if the pod runs in another."""
     keeps_network: bool = False
     """Whether a pod with the lab's image keeps its own network, instead of using the node's."""
@@ -52,7 +52,7 @@ class Case(TemplateCase, frozen=True):
     owner: JSON | None = None
     """The workload around the pod, such as a Deployment, which the API server judges first. Only `lab try` sets it."""
     replicas: int = 0
-    """How many copies of the original count against the quotas of ``home``."""
+    """How many copies of the original count against the quotas of ``quota_namespace``."""
     rollout: JSON | None = None
     """The ``replicas`` and ``strategy`` of a Deployment whose surge is tried under those quotas."""
 

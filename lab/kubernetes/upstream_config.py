@@ -94,7 +94,7 @@ def format_apiserver_flags(folder: Path, port: int, *, user_access: bool, isolat
         "--bind-address=127.0.0.1",
         f"--secure-port={port}",
         # By default, the API server needs a default route to find its address.
-        f"--advertise-address={network.CONTROLLER_ADDRESS}",
+        f"--advertise-address={network.LOCAL_ADDRESS}",
         "--etcd-servers=unix://etcd:0",
         f"--client-ca-file={folder}/ca.crt",
         f"--tls-cert-file={folder}/apiserver.crt",

@@ -50,7 +50,7 @@ class Node:
     """A machine reachable over SSH. If it is still booting, the first command blocks.
 
     ``folder`` holds its local state. ``facts`` has engine (kvm, user-mode or the output of systemd-detect-virt), vcpus,
-    memory_mib and image. A local node reaches this machine's loopback at ``controller_address``, and ``cpu_s`` returns
+    memory_mib and image. A local node reaches this machine's loopback at ``local_address``, and ``cpu_s`` returns
     the host CPU seconds it has used. Both are None for remote nodes.
 
     ``set_up`` finishes the provisioning, and must be called first. It is separate so that the caller can save the logs
@@ -62,7 +62,7 @@ class Node:
     host: SshHost
     folder: Path
     facts: Mapping[str, str]
-    controller_address: str | None = None
+    local_address: str | None = None
     cpu_s: Callable[[], float | None] = lambda: None
     read_scheduler_times: Callable[[], SchedulerTimes | None] = lambda: None
     set_up: Callable[[], None] = lambda: None

@@ -38,14 +38,14 @@ class Column:
 class Grid:
     """A table of several versions. ``index`` has the headers of the row names.
 
-    ``scope`` names the versions of the columns that name none, if the reader needs to be told.
+    ``default_versions`` names the versions of the columns that name none, if the reader needs to be told.
     """
 
     index: tuple[str, ...]
     keys: Sequence[tuple[str, ...]]
     columns: Sequence[Column]
     caption: str = ""
-    scope: str = ""
+    default_versions: str = ""
 
     def iter_rows(self) -> Iterator[tuple[list[str], list[Entry]]]:
         """Yield the names and the entries of every row. Names that repeat those above are blank."""
@@ -70,10 +70,10 @@ class Grid:
         """Return the sentences that introduce the grid: its caption, and the versions that no header names."""
         sentences = [self.caption] if self.caption else []
         unnamed = [column for column in self.columns if not column.versions]
-        if self.scope and len(unnamed) == len(self.columns):
-            sentences.append(f"These values apply to {self.scope}")
-        elif self.scope and unnamed:
-            sentences.append(f"A column that names no version applies to {self.scope}")
+        if self.default_versions and len(unnamed) == len(self.columns):
+            sentences.append(f"These values apply to {self.default_versions}")
+        elif self.default_versions and unnamed:
+            sentences.append(f"A column that names no version applies to {self.default_versions}")
         return sentences
 
 
@@ -133,17 +133,17 @@ def _bundle_columns(grid: Grid) -> list[list[Column]]:
     by_title = group_pairs((column.title, column) for column in grid.columns)
     for title, columns in by_title.items():
         if bundles and title.startswith(f"{bundles[-1][-1].title}, with "):
-            bundles[-1] = _name_versions(bundles[-1] + columns, grid.scope)
+            bundles[-1] = _name_versions(bundles[-1] + columns, grid.default_versions)
         else:
             bundles.append(columns)
     return bundles
 
 
-def _name_versions(columns: list[Column], scope: str) -> list[Column]:
+def _name_versions(columns: list[Column], default_versions: str) -> list[Column]:
     """Name the versions of all columns, if any of them names its own."""
     if not any(column.versions for column in columns):
         return columns
-    return [replace(column, versions=column.versions or scope) for column in columns]
+    return [replace(column, versions=column.versions or default_versions) for column in columns]
 
 
 def _fill(grid: Grid, wanted: Sequence[list[Column]], fits: Callable[[Grid], bool]) -> list[Grid]:

@@ -52,11 +52,11 @@ def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
     entries = _resolve_tones(_drop_defaults(tables))
     grid = Grid(index=first.index, keys=_order_rows(tables), columns=[], caption=first.caption)
     if len(tables) < len(known):
-        grid = replace(grid, scope=name_cells(list(tables), known))
+        grid = replace(grid, default_versions=name_cells(list(tables), known))
     if first.has_versions_in_rows:
         return _put_versions_in_rows(grid, entries, known)
-    if len(known) > 1 and not grid.scope:
-        grid = replace(grid, scope=EVERY_VERSION)
+    if len(known) > 1 and not grid.default_versions:
+        grid = replace(grid, default_versions=EVERY_VERSION)
     # A cell with changed feature gates is a control, which gets a column of its own if there are few.
     with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
     if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):
@@ -157,7 +157,7 @@ def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], k
                 by_title[title][key] = replace(entry, row=key)
     columns = [Column(title, "", by_key) for title, by_key in by_title.items()]
     if do_versions_differ:
-        return replace(grid, index=(*grid.index, "Versions"), keys=keys, columns=columns, scope="")
+        return replace(grid, index=(*grid.index, "Versions"), keys=keys, columns=columns, default_versions="")
     return replace(grid, columns=columns)
 
 

@@ -27,8 +27,8 @@ def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
     sentences = []
     subject = "The newest run"
     newest = selection.newest
-    if newest is not None and not newest.countable and newest.run_id != newest_valid.run_id:
-        reasons = "; ".join(newest.uncountable_reasons)
+    if newest is not None and not newest.is_counted and newest.run_id != newest_valid.run_id:
+        reasons = "; ".join(newest.exclusion_reasons)
         sentences.append(f"**The newest run ({_format_start([newest])}) does not count:** {reasons}")
         if not analysis.group.is_reference:
             sentences.append("All results here are from earlier runs")

@@ -196,7 +196,7 @@ def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
     choice = choose(attempts, experiment)
     left_out: dict[str, list[str]] = {}
     for attempt in _sort_for_display(choice.invalid):
-        reason = "; ".join(attempt.uncountable_reasons) or QUICK_RUN
+        reason = "; ".join(attempt.exclusion_reasons) or QUICK_RUN
         left_out.setdefault(reason, []).append(format_attempt(attempt))
     own = [attempt for attempt in attempts if not (attempt.quick or attempt.is_reference)]
     return Selection(

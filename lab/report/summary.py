@@ -17,7 +17,7 @@ from lab.report.pods import build_pod_grids
 from lab.report.runs import describe_origin
 from lab.report.selection import Comparison, Selection, get_software
 from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exactly
-from lab.results.choice import format_attempt, get_slot
+from lab.results.choice import format_attempt, get_choice_key
 from lab.results.reading import Reading
 from lab.stages.common import admission
 from lab.stages.common.tables import Entry
@@ -405,12 +405,12 @@ def _format_fact(value: str) -> str:
 def list_excluded(selection: Selection) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in selection.left_out.items()]
-    chosen = {get_slot(attempt): attempt for attempt in selection.attempts}
+    chosen = {get_choice_key(attempt): attempt for attempt in selection.attempts}
     for attempt in selection.replaced:
         name = format_attempt(attempt)
         if attempt.is_reference:
             name += f" {REFERENCE}"
-        successor = chosen.get(get_slot(attempt), attempt)
+        successor = chosen.get(get_choice_key(attempt), attempt)
         description = "; ".join([name, *_list_changed_verdicts(attempt, successor)])
         lines.append(f"{_explain_replacement(attempt, successor)}: {description}")
     return lines

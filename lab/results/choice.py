@@ -1,10 +1,10 @@
 """Choose the attempts that count as the current result. Every command that shows or reuses results asks :func:`choose`.
 
-A *slot* is an environment, a cell and a stage. It gets the user's newest valid attempt, and one of the reference only
+Each stage of a cell in an environment gets the user's newest valid attempt, and one of the reference only
 if the user has none. For example, after ``lab run --versions v1.37.1 --reps 1`` in a fresh clone:
 
-* The slots of v1.37.1 on that kind of node get the user's attempts.
-* The reference keeps its other slots of the ``class`` stage, which has no repetitions.
+* The stages of v1.37.1 on that kind of node get the user's attempts.
+* The reference keeps its other cells of the ``class`` stage, which has no repetitions.
 * Its attempts of the ``cpu`` stage on that kind of node have three repetitions, so they are set aside.
 """
 
@@ -40,20 +40,20 @@ class Choice(Generic[Stored]):
 
 
 def choose(attempts: Iterable[Stored], experiment: Experiment) -> Choice[Stored]:
-    """Choose an attempt for every slot. The user's may have different inputs; see :func:`require_same_inputs`."""
-    by_slot: dict[tuple[Facts, str, str], Stored] = {}
+    """Choose an attempt per choice key. The user's may have different inputs; see :func:`require_same_inputs`."""
+    by_key: dict[tuple[Facts, str, str], Stored] = {}
     replaced = []
     invalid = []
     for attempt in sorted(attempts, key=rank):
-        if attempt.quick or not attempt.countable:
+        if attempt.quick or not attempt.is_counted:
             invalid.append(attempt)
-        elif get_slot(attempt) in by_slot:
+        elif get_choice_key(attempt) in by_key:
             replaced.append(attempt)
         else:
-            by_slot[get_slot(attempt)] = attempt
+            by_key[get_choice_key(attempt)] = attempt
     chosen: list[Stored] = []
     set_aside = []
-    for attempt in by_slot.values():
+    for attempt in by_key.values():
         if attempt.is_reference and (inputs := _list_other_inputs(attempt, chosen, experiment)):
             set_aside.append((attempt, inputs))
         else:
@@ -75,7 +75,7 @@ def _list_other_inputs(reference: Attempt, chosen: Sequence[Attempt], experiment
     if any(not attempt.is_reference for attempt in chosen):
         inputs += list_changes(reference, experiment)
     for attempt in chosen:
-        if _get_table_slot(attempt) == _get_table_slot(reference):
+        if _get_table_key(attempt) == _get_table_key(reference):
             inputs += compare(identify(reference, experiment), identify(attempt, experiment)).inputs
     return tuple(dict.fromkeys(inputs))
 
@@ -90,7 +90,7 @@ def require_same_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> No
 def explain_other_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> list[str]:
     """Return lines about the attempts whose inputs differ from those of the newest of their stage and environment."""
     lines = []
-    tables = group_pairs((_get_table_slot(attempt), attempt) for attempt in sorted(chosen, key=get_position))
+    tables = group_pairs((_get_table_key(attempt), attempt) for attempt in sorted(chosen, key=get_position))
     for members in tables.values():
         identities = {attempt.cell.name: identify(attempt, experiment) for attempt in members}
         lines += _explain_table(members, identities)
@@ -115,12 +115,12 @@ def get_facts(attempt: Attempt) -> Facts:
     return tuple(sorted(attempt.environment.must_agree.items()))
 
 
-def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
+def get_choice_key(attempt: Attempt) -> tuple[Facts, str, str]:
     """Return the environment, cell and stage, for which one attempt is chosen."""
     return get_facts(attempt), attempt.cell.name, attempt.stage
 
 
-def _get_table_slot(attempt: Attempt) -> tuple[Facts, str]:
+def _get_table_key(attempt: Attempt) -> tuple[Facts, str]:
     return get_facts(attempt), attempt.stage
 
 

@@ -22,11 +22,11 @@ class Offer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tally:
-    """What becomes of some offers. Each is counted once; ``uncountable`` has their numbers by reason."""
+    """What becomes of some offers. Each is counted once; ``exclusions`` has their numbers by reason."""
 
     added: int
     duplicates: int
-    uncountable: Counter[str]
+    exclusions: Counter[str]
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
@@ -36,15 +36,15 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
     when it was first imported is new again once it is valid.
     """
     seen = {attempt.measurement for attempt in known}
-    valid = {attempt.measurement for attempt in known if attempt.countable}
+    valid = {attempt.measurement for attempt in known if attempt.is_counted}
     offers = []
     for original in attempts:
         prior = find_prior_claims(original, claims)
         attempt = _validate(original, claims, prior)
-        is_new = attempt.measurement not in (valid if attempt.countable else seen)
+        is_new = attempt.measurement not in (valid if attempt.is_counted else seen)
         offers.append(Offer(attempt=attempt, prior=prior, is_new=is_new))
         seen.add(attempt.measurement)
-        if attempt.countable:
+        if attempt.is_counted:
             valid.add(attempt.measurement)
     return offers
 
@@ -62,19 +62,19 @@ def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> lis
 
 def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
     """Count the offers. A copy of a ``known`` attempt that counts is a duplicate, whatever the claims are now."""
-    valid = {attempt.measurement for attempt in known if attempt.countable}
+    valid = {attempt.measurement for attempt in known if attempt.is_counted}
     added = 0
     duplicates = 0
-    uncountable: Counter[str] = Counter()
+    exclusions: Counter[str] = Counter()
     for offer in offers:
         attempt = offer.attempt
-        if not attempt.countable and attempt.measurement not in valid:
-            uncountable["; ".join(attempt.uncountable_reasons) or QUICK_RUN] += 1
+        if not attempt.is_counted and attempt.measurement not in valid:
+            exclusions["; ".join(attempt.exclusion_reasons) or QUICK_RUN] += 1
         elif offer.is_new:
             added += 1
         else:
             duplicates += 1
-    return Tally(added=added, duplicates=duplicates, uncountable=uncountable)
+    return Tally(added=added, duplicates=duplicates, exclusions=exclusions)
 
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
@@ -84,5 +84,5 @@ def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -
     if names:
         subject = f"claim {names[0]} is" if len(names) == 1 else f"the claims {', '.join(names)} are"
         reasons.append(f"{subject} not known to predate the measurement in this form")
-    reasons += [*claims.uncountable_reasons, *attempt.environment.invalid_reasons]
-    return replace(attempt, countable=not (attempt.quick or reasons), uncountable_reasons=tuple(reasons))
+    reasons += [*claims.exclusion_reasons, *attempt.environment.invalid_reasons]
+    return replace(attempt, is_counted=not (attempt.quick or reasons), exclusion_reasons=tuple(reasons))

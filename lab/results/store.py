@@ -58,8 +58,8 @@ class Attempt:
     started: str
     finished: str
     quick: bool
-    countable: bool
-    uncountable_reasons: tuple[str, ...]
+    is_counted: bool
+    exclusion_reasons: tuple[str, ...]
     extra: JSON
     release: str = ""
     """The version of the lab that measured it."""
@@ -114,7 +114,7 @@ class Store:
         run_id: str,
         quick: bool,
         claim_digests: Collection[str] | None = (),
-        uncountable: Sequence[str] = (),
+        exclusions: Sequence[str] = (),
         extra: Mapping[str, Any],
         started: str = "",
         scratch: Path | None = None,
@@ -123,7 +123,7 @@ class Store:
     ) -> AttemptWriter:
         """Start an attempt. With ``scratch``, its raw output stays below that folder until it is sealed."""
         folder = self._get_folder(quick) / cell.name / stage
-        reasons = list(dict.fromkeys([*uncountable, *environment.invalid_reasons]))
+        reasons = list(dict.fromkeys([*exclusions, *environment.invalid_reasons]))
         record: JSON = {
             "format": FORMAT,
             "lab": release,
@@ -192,7 +192,7 @@ class Store:
             run_id=run_id,
             quick=attempt.quick,
             claim_digests=attempt.claim_digests,
-            uncountable=attempt.uncountable_reasons,
+            exclusions=attempt.exclusion_reasons,
             extra=attempt.extra,
             started=attempt.started,
             release=attempt.release,
@@ -366,11 +366,11 @@ def _load(path: Path) -> Attempt:
             run_id=record["run"],
             stamp=Stamp(inputs=record["inputs"]),
             environment=Environment.from_json(record["environment"]),
-            uncountable_reasons=tuple(record["uncountable_reasons"]),
+            exclusion_reasons=tuple(record["uncountable_reasons"]),
             stage=record["stage"],
             started=record["started"],
             finished=record["finished"],
-            countable=record["countable"],
+            is_counted=record["countable"],
             extra=record["extra"],
             quick=record["smoke"],
             release=record.get("lab", ""),

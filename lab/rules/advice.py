@@ -92,7 +92,7 @@ def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Reso
     if totals.get("memory", _ZERO).denominator != 1:
         # A sum with 1.2Gi could only be written in millibytes.
         totals["memory"] = Fraction(math.ceil(totals["memory"] / MIB) * MIB)
-    totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
+    totals = _cap(totals, [bound for bound in constraints if bound.level == "Pod"])
     return ResourceChange(
         path=("resources",),
         title=POD_LEVEL_BLOCK,

@@ -18,10 +18,10 @@ from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_n
 
 
 class Constraint(NamedTuple):
-    """One ``min``, ``max`` or ``maxLimitRequestRatio`` (``key``) per ``Container`` or ``Pod`` (``scope``)."""
+    """One ``min``, ``max`` or ``maxLimitRequestRatio`` (``key``) per ``Container`` or ``Pod`` (``level``)."""
 
     limit_range: str
-    scope: str
+    level: str
     key: str
     resource: str
     value: Fraction
@@ -49,7 +49,7 @@ def find_violations(
     totals = Requirements(requests=_sum(pod, "requests"), limits=_sum(pod, "limits"))
     subjects = {"Container": containers, "Pod": [("the pod", totals)]}
     for constraint in constraints:
-        for title, resources in subjects[constraint.scope]:
+        for title, resources in subjects[constraint.level]:
             if problem := _check(constraint, resources, notation):
                 yield f"{title} has {problem}, but {describe_constraint(constraint, notation)}"
 
@@ -60,7 +60,7 @@ def describe_constraint(constraint: Constraint, notation: Notation) -> str:
         bound = notation.format(constraint.resource, constraint.value)
     else:
         bound = f"{float(constraint.value):g}"
-    return f"LimitRange {constraint.limit_range} sets a {constraint.key} of {bound} per {constraint.scope}"
+    return f"LimitRange {constraint.limit_range} sets a {constraint.key} of {bound} per {constraint.level}"
 
 
 def _sum(pod: PodResources, kind: Literal["requests", "limits"]) -> dict[str, Fraction]:

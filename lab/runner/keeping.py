@@ -34,10 +34,10 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
         admission_policy.enforce(cluster.kubectl)
-    homes = sorted({case.home for case in lab.experiment.cases.values()} - {""})
-    if homes:
+    quota_namespaces = sorted({case.quota_namespace for case in lab.experiment.cases.values()} - {""})
+    if quota_namespaces:
         with suppress(LabError):
-            cluster.kubectl.call("delete", "namespace", *homes, "--wait=false", "--ignore-not-found")
+            cluster.kubectl.call("delete", "namespace", *quota_namespaces, "--wait=false", "--ignore-not-found")
     if cluster.extend is None:
         return f"This cluster lacks DNS, {ALWAYS_LACKING}."
     with_services = is_for_work and not missing_services
@@ -133,7 +133,7 @@ def _describe_namespaces(lab: Lab) -> str:
 def _describe_access(cluster: Cluster) -> list[str]:
     node = cluster.node
     kubectl = cluster.kubectl
-    if node.controller_address is None:
+    if node.local_address is None:
         return [f"  lab ssh {node.id} {shlex.join(kubectl.argv)} --kubeconfig={kubectl.kubeconfig} get pods -A"]
     lines = [f"  export KUBECONFIG={shlex.quote(kubectl.kubeconfig)}"]
     if shutil.which("kubectl") is None:

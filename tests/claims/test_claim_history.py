@@ -51,9 +51,9 @@ def test_a_merged_claim_keeps_the_time_of_its_own_commit(repository):
 
 def test_uncommitted_changes_make_an_attempt_invalid(repository):
     repository.commit(claim_text(), 100)
-    assert claim_history.read(repository.path).uncountable_reasons == ()
+    assert claim_history.read(repository.path).exclusion_reasons == ()
     repository.path.write_text(claim_text("two"), encoding="utf-8")
-    (reason,) = claim_history.read(repository.path).uncountable_reasons
+    (reason,) = claim_history.read(repository.path).exclusion_reasons
     assert "not committed" in reason
     repository.git("add", "CLAIM.md")
     assert claim_history.read(repository.path).state == "dirty"

@@ -63,12 +63,12 @@ class Measured:
 
 def predict(stored, request):
     """Return the attempts to show, best first, or None if the user's own have different inputs."""
-    slots = {}
+    by_key = {}
     for attempt in sorted(stored, key=lambda attempt: (attempt.is_reference, -attempt.serial)):
-        slots.setdefault((attempt.engine, attempt.version), attempt)
+        by_key.setdefault((attempt.engine, attempt.version), attempt)
     has_own = any(not attempt.is_reference for attempt in stored)
     shown = []
-    for attempt in slots.values():
+    for attempt in by_key.values():
         fits = all(other.inputs == attempt.inputs for other in shown if other.engine == attempt.engine)
         if not attempt.is_reference and not fits:
             return None

@@ -61,7 +61,7 @@ def test_the_same_results_pass(folder):
 @pytest.mark.parametrize("reasons", [[], ["CLAIM.md was not committed"]])
 def test_an_added_attempt_fails(folder, reasons):
     store = Store(folder / "results")
-    store.adopt(replace(store.attempts()[0], uncountable_reasons=reasons), "another-run")
+    store.adopt(replace(store.attempts()[0], exclusion_reasons=reasons), "another-run")
     assert check(folder) == EXIT_FALSIFIED
 
 

@@ -17,7 +17,7 @@ from lab.kubernetes.pki import Pki
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
 from lab.nodes.host import find_free_ports
 from lab.nodes.local import processes
-from lab.nodes.local.network import CONTROLLER_ADDRESS
+from lab.nodes.local.network import LOCAL_ADDRESS
 
 HOME = "/opt/fake-k3s"
 
@@ -42,7 +42,7 @@ class ControlPlane(ThreadingTCPServer):
 
     def list_files(self, *faults: str):
         """Return the texts and the binaries that the fake needs on its machine."""
-        settings = {"release": f"{self.version}+k3s1", "backend": [CONTROLLER_ADDRESS, self.server_address[1]]}
+        settings = {"release": f"{self.version}+k3s1", "backend": [LOCAL_ADDRESS, self.server_address[1]]}
         texts = {"settings.json": json.dumps(settings), **dict.fromkeys(faults, "")}
         binaries = {f"{HOME}/kubelet": self.binaries["kubelet"].resolve()}
         return {f"{HOME}/{name}": (text, 0o600) for name, text in texts.items()}, binaries
@@ -54,7 +54,7 @@ class ControlPlane(ThreadingTCPServer):
         self.folder.mkdir()
         (port,) = find_free_ports(1)
         # k3s signs servers and clients with different CAs.
-        server = Pki.make(CONTROLLER_ADDRESS).texts
+        server = Pki.make(LOCAL_ADDRESS).texts
         client = Pki.make().texts
         access = Pki({**client, "ca.crt": server["ca.crt"]})
         files = {
@@ -66,7 +66,7 @@ class ControlPlane(ThreadingTCPServer):
             "client-admin.crt": client["admin.crt"],
             "client-admin.key": client["admin.key"],
             "admin.kubeconfig": access.kubeconfig(f"https://127.0.0.1:{port}", "admin"),
-            "kubelet.kubeconfig": access.kubeconfig(f"https://{CONTROLLER_ADDRESS}:{port}", "kubelet"),
+            "kubelet.kubeconfig": access.kubeconfig(f"https://{LOCAL_ADDRESS}:{port}", "kubelet"),
         }
         for name, text in files.items():
             (self.folder / name).write_text(text)
@@ -76,7 +76,7 @@ class ControlPlane(ThreadingTCPServer):
         )  # fmt: skip
         self._spawn(
             self.binaries["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={port}",
-            f"--advertise-address={CONTROLLER_ADDRESS}", "--etcd-servers=unix://etcd:0", "--client-ca-file=client-ca.crt",
+            f"--advertise-address={LOCAL_ADDRESS}", "--etcd-servers=unix://etcd:0", "--client-ca-file=client-ca.crt",
             "--tls-cert-file=serving.crt", "--tls-private-key-file=serving.key", "--service-account-key-file=service.key",
             "--service-account-signing-key-file=service.key", "--service-cluster-ip-range=10.43.0.0/16",
             "--service-account-issuer=https://kubernetes.default.svc.cluster.local", "--authorization-mode=Node,RBAC",

@@ -50,7 +50,7 @@ def run(cache, k3s_artifacts, tmp_path, monkeypatch):
         run_lab("mac", "run", "--artifacts", k3s_artifacts, "--results", tmp_path / "results", *args, code=code)
         attempts = Store(tmp_path / "results").attempts(quick="--quick" in args)
         assert {attempt.environment.must_agree["control_plane"] for attempt in attempts} == {"in the k3s process"}
-        assert all(attempt.uncountable_reasons and not attempt.countable for attempt in attempts)
+        assert all(attempt.exclusion_reasons and not attempt.is_counted for attempt in attempts)
         return read_all(attempts, history.read(ROOT / "CLAIM.md"))
 
     return run_and_read

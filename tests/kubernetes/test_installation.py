@@ -55,7 +55,7 @@ def installer(machine, tmp_path):
 
 @pytest.fixture
 def install(installer, machine, tmp_path):
-    node = Node(id="node", provider="local", host=machine, folder=tmp_path, facts={}, controller_address="192.0.2.1")
+    node = Node(id="node", provider="local", host=machine, folder=tmp_path, facts={}, local_address="192.0.2.1")
 
     def install(cell=UPSTREAM, kubelet=None, **options):
         return installer.install(node, cell, kubelet or {}, **options)
@@ -324,7 +324,7 @@ def test_the_node_check_fails_once_the_disk_of_a_local_node_was_full(installer, 
         host=machine,
         folder=tmp_path,
         facts={},
-        controller_address="192.0.2.1",
+        local_address="192.0.2.1",
         explain_full_disk=lambda: causes[-1],
     )
     cluster = installer.install(node, cell, {})

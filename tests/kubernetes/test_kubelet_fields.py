@@ -32,7 +32,7 @@ def start_kubelet(folder, log, *, exits=False):
         output = {"journalctl": log, "systemctl": result}.get(command.argv[0], "")
         return Completed(exit_status=0, stdout=output, stderr="", seconds=0)
 
-    node = MagicMock(folder=folder, controller_address="192.0.2.1")
+    node = MagicMock(folder=folder, local_address="192.0.2.1")
     node.host.run = run
     installation = Installation(node, MagicMock(), Cell(distro="upstream", version="v1.37.1"), {"cpuCfsQuota": False})
     installation.apply_kubelet_settings()

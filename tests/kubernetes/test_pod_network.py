@@ -49,7 +49,7 @@ def test_isolated_pods_reach_only_each_other(kubernetes, node_with, host_port, t
 
         api = json.loads(Path(kubectl.kubeconfig).read_text())["clusters"][0]["cluster"]["server"]
         api_port = api.rpartition(":")[2]
-        host = node.controller_address
+        host = node.local_address
         addresses = [
             run("get", "pod/server", "-o", "jsonpath={.status.podIP} 80"),
             f"{host} {host_port}",

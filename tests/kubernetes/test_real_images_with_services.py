@@ -11,13 +11,13 @@ import pytest
 from lab.experiment.isolation import find_node_access
 from lab.kubernetes.admission_policy import NETWORK_REASON, REASON
 from lab.nodes.host import Deadline, wait_until
-from lab.nodes.local.network import CONTROLLER_ADDRESS, NODE_ADDRESS
+from lab.nodes.local.network import LOCAL_ADDRESS, NODE_ADDRESS
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import IMAGE, build_pod, build_service, keep_cluster
 
 MANIFEST = str(Path(__file__).with_name("two_tiers.yaml"))
 CONNECT = "for address; do nc -w 3 $address -e true 2>/dev/null && echo open || echo closed; done"
-HANDLER = {"host": CONTROLLER_ADDRESS, "port": 80}
+HANDLER = {"host": LOCAL_ADDRESS, "port": 80}
 CAPABILITY = {"securityContext": {"capabilities": {"add": ["cap_sys_admin"]}}}
 PODS = {
     "hostNetwork": build_pod("a", hostNetwork=True),
@@ -35,7 +35,7 @@ PODS = {
 
 URL = {"url": "https://127.0.0.1:1/"}
 SERVICE = {"service": {"namespace": "default", "name": "hook"}}
-NFS = {"nfs": {"server": CONTROLLER_ADDRESS, "path": "/"}}
+NFS = {"nfs": {"server": LOCAL_ADDRESS, "path": "/"}}
 
 
 def build_object(api_version, kind, name="a", **fields):
@@ -75,8 +75,8 @@ CONNECTIONS = {
     "validating webhook": build_webhooks("Validating", SERVICE, URL),
     "mutating webhook": build_webhooks("Mutating", URL),
     "conversion webhook": build_definition(URL),
-    "EndpointSlice": build_slice("10.244.0.9", CONTROLLER_ADDRESS),
-    "Endpoints": build_endpoints(CONTROLLER_ADDRESS),
+    "EndpointSlice": build_slice("10.244.0.9", LOCAL_ADDRESS),
+    "Endpoints": build_endpoints(LOCAL_ADDRESS),
     "volume": build_pod("a", volumes=[{"name": "data", **NFS}]),
     "PersistentVolume": build_volume(NFS),
     "allowed webhook": build_webhooks("Validating", SERVICE),
@@ -161,7 +161,7 @@ def test_no_object_names_an_address_outside_the_cluster(cluster, name):
 
 def test_the_api_server_may_publish_its_own_address(cluster):
     cluster.kubectl("delete", "endpointslice/kubernetes", "-n", "default")
-    assert CONTROLLER_ADDRESS in cluster.retry_kubectl("get", "endpointslice/kubernetes", "-n", "default")
+    assert LOCAL_ADDRESS in cluster.retry_kubectl("get", "endpointslice/kubernetes", "-n", "default")
 
 
 def test_the_api_server_does_not_follow_an_external_name(cluster):

@@ -60,8 +60,8 @@ def attempt(version: str, stage: str, *, claims_text: str | None = None, **chang
         started="2026-12-17T10:00:00+00:00",
         finished="2026-12-17T10:01:00+00:00",
         quick=False,
-        countable=True,
-        uncountable_reasons=(),
+        is_counted=True,
+        exclusion_reasons=(),
         extra={},
         claim_digests=frozenset(),
         **{field.name: getattr(judged, field.name) for field in dataclasses.fields(judged)},
@@ -143,7 +143,7 @@ def test_environments_are_ordered_by_age_and_the_reference_comes_last():
 
 def test_excluded_attempts_are_listed_but_in_no_table():
     quick = attempt(BEFORE, "class", quick=True, number=3)
-    early = attempt(BEFORE, "class", countable=False, uncountable_reasons=("no claim yet",), number=4)
+    early = attempt(BEFORE, "class", is_counted=False, exclusion_reasons=("no claim yet",), number=4)
     old = with_verdict(attempt(BEFORE, "class"), "class-empty-block", Verdict.FALSIFIED)
     selection = select([quick, early, old, attempt(BEFORE, "class", number=2)])
     assert [reading.number for reading in selection.attempts] == [2]
@@ -195,14 +195,14 @@ def test_a_run_that_shares_its_tables_with_earlier_ones_says_what_it_measured(re
 
 @pytest.mark.parametrize("report", [summary, page])
 def test_earlier_results_do_not_pass_for_a_newest_run_that_does_not_count(report):
-    invalid = attempt(AFTER, "class", countable=False, uncountable_reasons=("CLAIM.md is not committed",), **LATER)
+    invalid = attempt(AFTER, "class", is_counted=False, exclusion_reasons=("CLAIM.md is not committed",), **LATER)
     top = render_all(report, attempt(AFTER, "class"), invalid).partition("What happens")[0]
     assert "does not count" in top
     assert "CLAIM.md is not committed. All results here are from earlier runs" in top
 
 
 def test_a_quick_run_is_not_the_newest_run():
-    quick = attempt(AFTER, "class", quick=True, countable=False, **LATER)
+    quick = attempt(AFTER, "class", quick=True, is_counted=False, **LATER)
     assert "newest run" not in render_all(summary, attempt(AFTER, "class"), quick)
 
 

@@ -34,7 +34,7 @@ def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
     imported = measure(lab, day=3, is_reference=True)
     copied = lab.store.adopt(replace(own, started="2026-01-04T00:00:00+00:00"), SHIPPED_RUN)
     shipped = ship(lab, day=5)
-    invalid = measure(lab, day=6, uncountable=["dirty"])
+    invalid = measure(lab, day=6, exclusions=["dirty"])
 
     choice = choose(lab.store.attempts(), lab.experiment)
 
@@ -44,7 +44,7 @@ def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
 
 def test_the_reference_fills_what_the_user_has_not_measured_validly(lab):
     shipped = ship(lab, OLD, day=2)
-    measure(lab, OLD, day=3, uncountable=["dirty"])
+    measure(lab, OLD, day=3, exclusions=["dirty"])
     own = measure(lab, day=1)
 
     assert list_chosen(lab) == [own, shipped]
@@ -108,8 +108,8 @@ def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path):
     tally = count_offers(offers, [known])
     stored = store_offers(offers, lab.store)
 
-    assert (tally.added, tally.duplicates, sorted(tally.uncountable.values())) == (1, 2, [1, 2])
-    assert [(attempt.countable, attempt.is_reference) for attempt in stored] == [
+    assert (tally.added, tally.duplicates, sorted(tally.exclusions.values())) == (1, 2, [1, 2])
+    assert [(attempt.is_counted, attempt.is_reference) for attempt in stored] == [
         (False, False),
         (True, True),
         (False, False),
@@ -121,7 +121,7 @@ def test_an_import_counts_only_once_the_claims_are_committed(lab, tmp_path):
 
     def run_import(state):
         offers = plan_import(offered, lab.store.attempts(), replace(lab.claims, state=state))
-        return [attempt.countable for attempt in store_offers(offers, lab.store)]
+        return [attempt.is_counted for attempt in store_offers(offers, lab.store)]
 
     assert [run_import(state) for state in ("dirty", "dirty", "clean", "clean", "dirty")] == [
         [False],

@@ -318,7 +318,7 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
     other_cell = measure(lab, OLD)
     other_stage = measure(lab, stage=by_name["quota"])
     measure(lab, day=3, quick=True)
-    invalid = measure(lab, day=4, uncountable=["dirty"])
+    invalid = measure(lab, day=4, exclusions=["dirty"])
     selection = select_stored(lab)
 
     (group,) = selection.groups
@@ -388,7 +388,7 @@ def test_a_workload_measured_without_its_identity_is_a_result_of_an_earlier_rele
     elif sources == "not recorded":
         stored["extra"] = {}
     elif sources == "format 2":
-        stored = {"inputs": CLASS.hash_inputs(lab.experiment.legacy_twin), "extra": {}, "claim_digests": None}
+        stored = {"inputs": CLASS.hash_inputs(lab.experiment.with_legacy_rendering), "extra": {}, "claim_digests": None}
     earlier = measure(lab, OLD, day=1, **stored)
     current = measure(lab, day=2)
 
@@ -435,7 +435,7 @@ CAPTURE = load(NEW.version, "class")
         ([], False),
         ([{"cell": OLD, "raw": load(OLD.version, "class")}], False),
         ([{"stage": by_name["quota"], "raw": load(NEW.version, "quota")}], False),
-        ([{"uncountable": ["dirty"]}], False),
+        ([{"exclusions": ["dirty"]}], False),
         ([{"raw": CAPTURE | {"problem.txt": "the node was lost"}}], False),
         ([{"inputs": {"kubelet/maxPods": 9}}], False),
         ([{"environment": Environment(must_agree=LOCAL | {"vcpus": "4"})}], False),

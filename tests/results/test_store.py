@@ -40,7 +40,7 @@ def test_an_attempt_round_trips_and_passes_sha256sum(store):
 
     (loaded,) = store.attempts(cell=CELL, stage="class")
     assert loaded == sealed
-    assert (loaded.cell, loaded.number, loaded.countable, loaded.raw()) == (CELL, 1, True, RAW)
+    assert (loaded.cell, loaded.number, loaded.is_counted, loaded.raw()) == (CELL, 1, True, RAW)
     subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=loaded.path, check=True)
 
 
@@ -94,7 +94,7 @@ def test_quick_runs_and_stand_ins_are_invalid(store):
     quick = begin(store, quick=True).seal()
     stand_in = begin(store, shown={"k3s": "a stand-in"}).seal()
 
-    assert [quick.countable, stand_in.countable] == [False, False]
+    assert [quick.is_counted, stand_in.is_counted] == [False, False]
     assert store.attempts() == [stand_in]
     assert store.attempts(quick=True) == [quick]
 

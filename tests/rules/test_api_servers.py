@@ -169,7 +169,7 @@ def server(request, cache, artifacts, tmp_path_factory):
     cell = Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
     folder = tmp_path_factory.mktemp("server")
     try:
-        node = Node(id="none", provider="local", host=None, folder=folder, facts={}, controller_address="127.0.0.1")
+        node = Node(id="none", provider="local", host=None, folder=folder, facts={}, local_address="127.0.0.1")
         plane = Installation(node, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
         plane.start_etcd()
         plane.start_apiserver()

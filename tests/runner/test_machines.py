@@ -28,10 +28,10 @@ def import_results(folder, store, file, run_id=""):
 
 
 def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_current_claims(tmp_path):
-    def measured(root, uncountable, started=""):
+    def measured(root, exclusions, started=""):
         attempt = Store(root).begin(
             cell=CELL, stage="class", stamp=Stamp(inputs={"a": 1}), environment=Environment(), run_id="there",
-            quick=False, uncountable=uncountable, extra={}, claim_digests=[claim.digest for claim in claims()],
+            quick=False, exclusions=exclusions, extra={}, claim_digests=[claim.digest for claim in claims()],
             started=started,
         )  # fmt: skip
         attempt.save("pods.json", "{}")
@@ -45,7 +45,7 @@ def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_curre
 
     import_results(tmp_path / "there", local, file, "run")
     _, added = local.attempts()
-    assert (added.number, added.run_id, added.started, added.countable) == (2, "run", remote.started, True)
+    assert (added.number, added.run_id, added.started, added.is_counted) == (2, "run", remote.started, True)
     assert added.raw() == {"pods.json": "{}"}
     import_results(tmp_path / "there", local, file)
     assert len(local.attempts()) == 2, "a repeated import adds no attempt"
@@ -54,7 +54,7 @@ def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_curre
     for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():
         import_results(tmp_path / "there", Store(tmp_path / name), other)
         (imported,) = Store(tmp_path / name).attempts()
-        assert (imported.countable, imported.claim_digests) == (False, remote.claim_digests)
+        assert (imported.is_counted, imported.claim_digests) == (False, remote.claim_digests)
 
 
 def test_archives_are_unpacked_on_a_python_without_extraction_filters(tmp_path, monkeypatch):

@@ -340,12 +340,12 @@ def test_a_distributions_script_is_only_in_its_own_stamp(lab):
 def test_a_quick_run_is_never_valid(lab):
     run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
     assert lab.store.attempts() == []
-    assert [attempt.countable for attempt in lab.store.attempts(quick=True)] == [False]
+    assert [attempt.is_counted for attempt in lab.store.attempts(quick=True)] == [False]
 
 
 def test_results_are_invalid_if_their_claims_cannot_be_dated(lab):
     run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
-    assert [attempt.countable for attempt in lab.store.attempts()] == [False]
+    assert [attempt.is_counted for attempt in lab.store.attempts()] == [False]
 
 
 def test_cells_run_in_parallel_except_in_quiet_stages(lab, notes):

@@ -25,9 +25,9 @@ from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying
 SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}
 
 
-def with_experiment(lab, folder, *, home="", objects=(), **node):
+def with_experiment(lab, folder, *, quota_namespace="", objects=(), **node):
     """Return the lab with an experiment of one pod, and ``node`` as its [node] table."""
-    cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]}, home=home)}
+    cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]}, quota_namespace=quota_namespace)}
     if objects:
         cases["objects"] = Case(template="", objects=objects)
     return replace(lab, experiment=Experiment.from_cases(folder, {"node": node}, cases))
@@ -163,8 +163,8 @@ def test_a_kept_cluster_with_real_images_is_not_handed_over_without_its_admissio
     assert "may not be checked for access to the node" in kept[0]
 
 
-def test_a_kept_cluster_has_no_home_namespaces(lab, tmp_path):
-    lab = with_experiment(lab, tmp_path, home="lab-home-1")
+def test_a_kept_cluster_has_no_quota_namespaces(lab, tmp_path):
+    lab = with_experiment(lab, tmp_path, quota_namespace="lab-home-1")
     kubectl = Mock(argv=("kubectl",), kubeconfig="kubeconfig")
     change_cluster(lab, kubectl=kubectl)
 

@@ -22,11 +22,11 @@ def find_boot_error(disk: NodeImage) -> str:
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     file = disk.folder / "kvm-probe"
     remembered = file.read_text() if file.exists() else ""
-    scope, _, error = remembered.partition(" ")
-    if scope not in (boot_id, _RUN_ID):
+    valid_for, _, error = remembered.partition(" ")
+    if valid_for not in (boot_id, _RUN_ID):
         error = _boot_kernel(disk)
-        scope = _RUN_ID if error else boot_id
-        file.write_text(f"{scope} {error}")
+        valid_for = _RUN_ID if error else boot_id
+        file.write_text(f"{valid_for} {error}")
     return error
 
 

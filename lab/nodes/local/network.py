@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.nodes import artifacts, integrity
 from lab.nodes.host import compute_sha256
 
-CONTROLLER_ADDRESS = "10.0.2.2"
+LOCAL_ADDRESS = "10.0.2.2"
 NODE_ADDRESS = "10.0.2.15"
 """Addresses in a node's private network, on both engines. The first maps to this machine's loopback."""
 PLUGINS = [f"/usr/lib/x86_64-linux-gnu/vdeplug/libvdeplug_{name}.so" for name in ("seqpacket", "slirp")]

@@ -251,7 +251,7 @@ class LocalProvider(folders.FolderProvider):
             host=host,
             folder=folder,
             facts=self._build_facts(engine, disk),
-            controller_address=network.CONTROLLER_ADDRESS,
+            local_address=network.LOCAL_ADDRESS,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             read_scheduler_times=processes.SchedulerClock(running[0].pid).read,
             set_up=partial(_add_swap, host, options.swap_mib),

@@ -27,7 +27,7 @@ def update_digests(
         return {**stored, **manifests, **_select_templated(stored, experiment)}
     built_in = {}
     if attempt.claim_digests is None:
-        as_rendered_then = stage.hash_inputs(experiment.legacy_twin)
+        as_rendered_then = stage.hash_inputs(experiment.with_legacy_rendering)
         # Stages of earlier releases used fewer built-in cases.
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:

@@ -19,7 +19,7 @@ from lab.manifest.owners import is_partial
 from lab.manifest.workloads import get_group, get_mapping
 from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
-from lab.stages.common.quota_records import read_homes
+from lab.stages.common.quota_records import read_quota_namespaces
 
 ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
@@ -44,7 +44,7 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     for obj in pod.required:
         kubectl.apply(json.dumps(obj))
     name = pod.pod["metadata"]["name"]
-    owner = _submit_owner(kubectl, case.owner, case.home or case.namespace) if case.owner else None
+    owner = _submit_owner(kubectl, case.owner, case.quota_namespace or case.namespace) if case.owner else None
     replicas = None
     if case.owner and owner and owner.exit_status and (NOT_SERVED in owner.stderr or not is_partial(case.owner)):
         original = owner
@@ -87,18 +87,18 @@ def _submit_original(kubectl: Kubectl, pod: Substituted, case: Case) -> tuple[Co
     """Return the response to the original pod and, if its replicas were created, how many were admitted."""
     name = pod.pod["metadata"]["name"]
     # After an earlier stage has created its replicas, the pod would compete with them for the quota.
-    if not case.home or _has_replicas(kubectl, name, case.home):
+    if not case.quota_namespace or _has_replicas(kubectl, name, case.quota_namespace):
         return dry_run(kubectl, pod.original), None
-    at_home = move_pod(pod.original, case.home)
-    response = dry_run(kubectl, at_home)
+    moved = move_pod(pod.original, case.quota_namespace)
+    response = dry_run(kubectl, moved)
     if response.exit_status or not case.replicas:
         return response, None
-    created = create_copies(kubectl, at_home, name_copies(name, case.replicas))
+    created = create_copies(kubectl, moved, name_copies(name, case.replicas))
     return response, {"wanted": case.replicas, **created}
 
 
-def _has_replicas(kubectl: Kubectl, name: str, home: str) -> bool:
-    residents = kubectl.get("pods", "-n", home)["items"]
+def _has_replicas(kubectl: Kubectl, name: str, quota_namespace: str) -> bool:
+    residents = kubectl.get("pods", "-n", quota_namespace)["items"]
     return any(item["metadata"]["name"] == f"{name}-1" for item in residents)
 
 
@@ -266,9 +266,9 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
     stuck: list[str] = []
-    for home in read_homes(raw).values():
-        rollouts |= {pod: result.text for pod, result in home.rollouts.items()}
-        stuck += home.stuck
+    for quota_namespace in read_quota_namespaces(raw).values():
+        rollouts |= {pod: result.text for pod, result in quota_namespace.rollouts.items()}
+        stuck += quota_namespace.stuck
     files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):

@@ -176,11 +176,13 @@ class StageContext:
     @contextmanager
     def try_quotas(self, cases: Sequence[str]) -> Iterator[None]:
         """After a block that submits these pods for the first time, record their quotas and try their rollouts."""
-        homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
+        quota_namespaces = quota_trial.find_empty_namespaces(
+            self.kubectl, [self.experiment.cases[name] for name in cases]
+        )
         yield
-        for home in homes:
+        for quota_namespace in quota_namespaces:
             file = self._name_next_file(quota_records.QUOTAS_PREFIX)
-            self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
+            self.save(file, quota_trial.try_namespace(self.kubectl, self.experiment, quota_namespace))
 
     def submit_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Do what :meth:`create_pods` does, inside :meth:`try_quotas`."""

@@ -107,7 +107,7 @@ class LoadLog:
         if node is None:
             return {"wall": time.time(), "control_plane_s": {}, "node_s": None}
         snapshot = {"wall": time.time(), "control_plane_s": dict(self._read_plane_cpu_s()), "node_s": node.cpu_s()}
-        if node.controller_address is None:
+        if node.local_address is None:
             return snapshot
         if self._spare_cpus:
             snapshot["spare_stat"] = load.read_cpu_times(self._spare_cpus)

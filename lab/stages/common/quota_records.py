@@ -49,7 +49,7 @@ class RolloutResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Home:
+class QuotaNamespace:
     """A namespace with quotas, the pods that it judged, and a remark on the rollout of each Deployment among them."""
 
     pods: list[str]
@@ -64,20 +64,20 @@ class Home:
         return [pod for pod, result in self.rollouts.items() if result.is_stuck]
 
 
-def read_homes(raw: Raw) -> dict[str, Home]:
+def read_quota_namespaces(raw: Raw) -> dict[str, QuotaNamespace]:
     """Return the last record of every namespace. Unreadable records are skipped: no result needs them."""
-    homes = {}
+    quota_namespaces = {}
     files = sorted(name for name in raw if name.startswith(QUOTAS_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
-            homes[record["namespace"]] = Home(
+            quota_namespaces[record["namespace"]] = QuotaNamespace(
                 pods=list(record["pods"]),
                 quotas=[Quota.from_object(obj) for obj in record["quotas"]],
                 rollouts={pod: judge_rollout(trial) for pod, trial in record["rollouts"].items()},
                 error=record["error"],
             )
-    return homes
+    return quota_namespaces
 
 
 def judge_rollout(trial: JSON) -> RolloutResult:

@@ -24,19 +24,19 @@ _ERRORS = (CommandError, ParseError, WaitTimeout)
 """These leave the question of a rollout open, but do not keep the pods from being measured."""
 
 
-def find_empty_homes(kubectl: Kubectl, cases: Sequence[Case]) -> list[str]:
-    """Return the home namespaces of these cases in which no earlier stage has created the replicas."""
-    homes = dict.fromkeys(case.home for case in cases if case.home)
-    return [home for home in homes if not _list_pods(kubectl, home)]
+def find_empty_namespaces(kubectl: Kubectl, cases: Sequence[Case]) -> list[str]:
+    """Return the quota namespaces of these cases in which no earlier stage has created the replicas."""
+    quota_namespaces = dict.fromkeys(case.quota_namespace for case in cases if case.quota_namespace)
+    return [quota_namespace for quota_namespace in quota_namespaces if not _list_pods(kubectl, quota_namespace)]
 
 
-def try_home(kubectl: Kubectl, experiment: Experiment, home: str) -> str:
+def try_namespace(kubectl: Kubectl, experiment: Experiment, quota_namespace: str) -> str:
     """Return the record of a namespace's quotas and rollouts."""
-    cases = {name: case for name, case in experiment.cases.items() if case.home == home}
-    record: JSON = {"namespace": home, "pods": list(cases), "quotas": [], "rollouts": {}, "error": ""}
+    cases = {name: case for name, case in experiment.cases.items() if case.quota_namespace == quota_namespace}
+    record: JSON = {"namespace": quota_namespace, "pods": list(cases), "quotas": [], "rollouts": {}, "error": ""}
     try:
-        record["quotas"] = _list_quotas(kubectl, home)
-        residents = _list_pods(kubectl, home)
+        record["quotas"] = _list_quotas(kubectl, quota_namespace)
+        residents = _list_pods(kubectl, quota_namespace)
     except _ERRORS as error:
         record["error"] = str(error)
         residents = set()
@@ -54,12 +54,12 @@ def try_home(kubectl: Kubectl, experiment: Experiment, home: str) -> str:
     return json.dumps(record, indent=1) + "\n"
 
 
-def _list_pods(kubectl: Kubectl, home: str) -> set[str]:
-    return {pod["metadata"]["name"] for pod in kubectl.get("pods", "-n", home)["items"]}
+def _list_pods(kubectl: Kubectl, quota_namespace: str) -> set[str]:
+    return {pod["metadata"]["name"] for pod in kubectl.get("pods", "-n", quota_namespace)["items"]}
 
 
-def _list_quotas(kubectl: Kubectl, home: str) -> list[JSON]:
-    response = kubectl.raw(f"/api/v1/namespaces/{home}/resourcequotas")
+def _list_quotas(kubectl: Kubectl, quota_namespace: str) -> list[JSON]:
+    response = kubectl.raw(f"/api/v1/namespaces/{quota_namespace}/resourcequotas")
     return list(parse_object(response)["items"])
 
 
@@ -89,7 +89,7 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
     surge = compute_bounds(spec["replicas"], spec["strategy"]).surge
     pod = experiment.substitute(name)
     if pod and surge and trial["existing"] == spec["replicas"]:
-        trial["surge"] = _try_surge(kubectl, admission.move_pod(pod.original, case.home), surge)
+        trial["surge"] = _try_surge(kubectl, admission.move_pod(pod.original, case.quota_namespace), surge)
     return trial
 
 
@@ -110,17 +110,17 @@ def _build_deployment(case: Case) -> JSON:
 
 def _try_surge(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
     """Create the surge pods and release them. Return how many were admitted."""
-    home = pod["metadata"]["namespace"]
+    quota_namespace = pod["metadata"]["namespace"]
     names = admission.name_copies(f"{pod['metadata']['name']}-surge", wanted)
-    usage = _read_usage(kubectl, home)
+    usage = _read_usage(kubectl, quota_namespace)
 
     def probe() -> tuple[JSON | None, str]:
         result = admission.create_copies(kubectl, pod, names)
         # The admission plugin sees released quota later than the API does, so a rejection has to be confirmed.
         is_outdated = result["rejection"] and _admits(kubectl, pod)
         if result["admitted"]:
-            kubectl.request_deletion(home, names)
-            _wait_for_release(kubectl, home, usage)
+            kubectl.request_deletion(quota_namespace, names)
+            _wait_for_release(kubectl, quota_namespace, usage)
         if is_outdated:
             return None, "the API server rejected a pod and then admitted it"
         return result, ""
@@ -134,20 +134,20 @@ def _admits(kubectl: Kubectl, pod: JSON) -> bool:
     return admission.dry_run(kubectl, {**pod, "metadata": metadata}).exit_status == 0
 
 
-def _read_usage(kubectl: Kubectl, home: str) -> Usage:
+def _read_usage(kubectl: Kubectl, quota_namespace: str) -> Usage:
     """Return numbers, because the admission plugin and the controller may write one quantity in different units."""
     usage = {}
-    for quota in map(Quota.from_object, _list_quotas(kubectl, home)):
+    for quota in map(Quota.from_object, _list_quotas(kubectl, quota_namespace)):
         for resource, value in quota.used.items():
             usage[quota.name, resource] = parse_quantity(value)
     return usage
 
 
-def _wait_for_release(kubectl: Kubectl, home: str, before: Usage) -> None:
+def _wait_for_release(kubectl: Kubectl, quota_namespace: str, before: Usage) -> None:
     """Wait for the quota controller, which frees the quota of deleted pods."""
 
     def probe() -> tuple[bool, str]:
-        usage = _read_usage(kubectl, home)
+        usage = _read_usage(kubectl, quota_namespace)
         held = []
         for (name, resource), amount in before.items():
             if usage[name, resource] > amount:

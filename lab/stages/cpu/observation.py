@@ -30,7 +30,7 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
-    """All windows. ``slots`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
+    """All windows. ``turns`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
 
     ``specs`` has the stored spec of every pod that ran.
     """
@@ -39,7 +39,7 @@ class Shares:
     order: str
     compare: tuple[str, ...]
     cpus: int
-    slots: tuple[tuple[int, str], ...]
+    turns: tuple[tuple[int, str], ...]
     windows: tuple[Window, ...]
     specs: Mapping[str, Mapping[str, Any]]
 
@@ -53,10 +53,10 @@ class Shares:
 def parse(raw: Raw) -> Shares:
     """Parse and validate every window."""
     plan = json.loads(raw["plan.json"])
-    slots = list_slots(plan["orders"])
+    turns = list_turns(plan["orders"])
     windows: list[Window] = []
     specs = {}
-    for pair, name in slots:
+    for pair, name in turns:
         position = plan["orders"][pair - 1].index(name) + 1
         tries = _find_tries(raw, pair, name)
         if not tries:
@@ -72,28 +72,28 @@ def parse(raw: Raw) -> Shares:
             usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
             windows.append(Window(pair=pair, pod=name, position=position, number=number, usage=usage, problems=reasons))
     # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
-    compare = plan.get("compare") or sorted({name for _, name in slots})
+    compare = plan.get("compare") or sorted({name for _, name in turns})
     return Shares(
         seed=plan["seed"],
         order=plan["params"]["order"],
         compare=tuple(compare),
         cpus=parse_node_facts(raw["node-facts.txt"]).cpus,
-        slots=tuple(slots),
+        turns=tuple(turns),
         windows=tuple(windows),
         specs=specs,
     )
 
 
-def list_slots(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
+def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
     """Return (pair, pod) in execution order, from the order of the pods in each pair."""
-    slots = []
+    turns = []
     for pair, names in enumerate(orders, start=1):
-        slots += [(pair, str(name)) for name in names]
-    return slots
+        turns += [(pair, str(name)) for name in names]
+    return turns
 
 
 def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
-    """Return the labels of a slot's stored windows, by the number of the try."""
+    """Return the labels of a turn's stored windows, by the number of the try."""
     pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
     return dict(sorted((int(match[2]), match[1]) for match in matches))
@@ -110,7 +110,7 @@ class ValidWindow:
 
 
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
-    """Return the valid window with the least steal time of every slot, or None.
+    """Return the valid window with the least steal time of every turn, or None.
 
     Revisions before 7 stopped at a window that was valid by their rules, so their last one counts.
     """
@@ -118,7 +118,7 @@ def select_valid(shares: Shares) -> list[ValidWindow | None]:
     if shares.max_steal_difference is not None:
         valid.sort(key=lambda entry: entry[1].usage.steal, reverse=True)
     last = dict(valid)
-    return [last.get(slot) for slot in shares.slots]
+    return [last.get(turn) for turn in shares.turns]
 
 
 def _to_valid(window: Window) -> ValidWindow:
@@ -146,7 +146,7 @@ def group_steal(shares: Shares) -> dict[str, list[float]]:
 
 
 def describe_pod_steal(shares: Shares) -> str:
-    """Return a clause with the steal time of every pod. All slots must have a valid window."""
+    """Return a clause with the steal time of every pod. All turns must have a valid window."""
     parts = [f"{format_range(steal, '{:.1%}')} for pod {name}" for name, steal in group_steal(shares).items()]
     return f"CPU steal time was {' and '.join(parts)}"
 
@@ -156,7 +156,7 @@ def _has_all_windows(shares: Shares) -> bool:
 
 
 def is_complete(shares: Shares) -> bool:
-    """Return whether the pods can be compared: every slot has a valid window, and their steal time is similar."""
+    """Return whether the pods can be compared: every turn has a valid window, and their steal time is similar."""
     if not _has_all_windows(shares):
         return False
     limit = shares.max_steal_difference
@@ -164,11 +164,11 @@ def is_complete(shares: Shares) -> bool:
 
 
 def explain_missing(shares: Shares) -> str:
-    """Say why the pods cannot be compared. For a slot without a valid window, quote its last try."""
+    """Say why the pods cannot be compared. For a turn without a valid window, quote its last try."""
     if _has_all_windows(shares) and not is_complete(shares):
         return f"{describe_pod_steal(shares)}, which is too different for a comparison"
-    open_slots = [slot for slot, window in zip(shares.slots, select_valid(shares), strict=True) if window is None]
-    failed = [window for window in shares.windows if (window.pair, window.pod) in open_slots]
+    open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
+    failed = [window for window in shares.windows if (window.pair, window.pod) in open_turns]
     if not failed:
         return ""
     window = max(failed, key=lambda window: window.number or 0)

@@ -102,9 +102,9 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
     usages = [window.usage for window in select_valid(shares) if window is not None]
     outside_pods = [usage.outside_pods for usage in usages]
     stolen = [usage.steal for usage in usages]
-    loads = [usage.controller for usage in usages if usage.controller is not None]
+    loads = [usage.machine_load for usage in usages if usage.machine_load is not None]
     return {
-        "valid windows": f"{len(usages)} of {len(shares.slots)}",
+        "valid windows": f"{len(usages)} of {len(shares.turns)}",
         "order of the pods": f"random, seed {shares.seed}" if shares.order == "random" else shares.order,
         "neighbour (cores)": _format_cores(usages, ["neighbour-pod"]),
         "node: system and user slices (cores)": _format_cores(usages, ["system", "user"]),

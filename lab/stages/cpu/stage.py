@@ -27,7 +27,7 @@ from lab.stages.common import displacement, quiet
 from lab.stages.common.contention import NEIGHBOURS, compute_load, count_neighbour_processes, is_too_busy, order_pods
 from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import Options, Setup, Stage
-from lab.stages.cpu.observation import explain_missing, list_slots, parse
+from lab.stages.cpu.observation import explain_missing, list_turns, parse
 from lab.stages.cpu.report import draw, notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
 from lab.stages.cpu.steal import find_disturbance
@@ -72,7 +72,7 @@ class WindowResult:
 
 
 @dataclass(slots=True)
-class Slot:
+class Turn:
     """A pod in a repetition, the windows that it has had, and how many of them have cost a try."""
 
     pair: int
@@ -157,21 +157,21 @@ def _run_windows(ctx: StageContext) -> None:
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.save("node.json", ctx.get_node_json())
     ctx.script("pod_signal.py", "STOP", neighbour.uid)
-    _measure_slots(ctx, [Slot(pair, name) for pair, name in list_slots(orders)], neighbour)
+    _measure_turns(ctx, [Turn(pair, name) for pair, name in list_turns(orders)], neighbour)
 
 
-def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) -> None:
-    """Measure until every slot has a valid window, or one cannot get any: a comparison needs them all."""
-    pending = deque(slots)
+def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
+    """Measure until every turn has a valid window, or one cannot get any: a comparison needs them all."""
+    pending = deque(turns)
     announced: set[Validity] = set()
     while pending:
-        done = 1 - len(pending) / len(slots)
-        slot = pending.popleft()
+        done = 1 - len(pending) / len(turns)
+        turn = pending.popleft()
         _wait_until_quiet(ctx, done)
         started_s = time.monotonic()
-        result = _measure_slot(ctx, slot, neighbour, done)
+        result = _measure_turn(ctx, turn, neighbour, done)
         validity = result.validity
-        slot.steal = min(slot.steal, result.steal)
+        turn.steal = min(turn.steal, result.steal)
         if validity in (Validity.SPOILED, Validity.CROWDED):
             ctx.wait_budget.charge(started_s)
             if not ctx.wait_budget.remaining_s:
@@ -179,39 +179,39 @@ def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) 
                 ctx.progress(f"giving up: this machine is still too busy, and the run has lost its {waited} of waiting")
                 return
         if validity is not Validity.VALID and validity not in announced:
-            _announce(ctx, slot, result)
+            _announce(ctx, turn, result)
             announced.add(validity)
         if validity is Validity.INVALID:
-            slot.failures += 1
-            if slot.failures == ctx.params["tries"]:
+            turn.failures += 1
+            if turn.failures == ctx.params["tries"]:
                 return
         if validity is not Validity.VALID:
-            pending.append(slot)
-        if not pending and (uneven := _find_uneven(slots, ctx.params["tries"])):
-            if not any(other.failures for other in slots):
+            pending.append(turn)
+        if not pending and (uneven := _find_uneven(turns, ctx.params["tries"])):
+            if not any(other.failures for other in turns):
                 ctx.progress(f"pod {uneven.pod} had more CPU steal time than another pod; repeating such windows")
             uneven.failures += 1
             pending.append(uneven)
         # The kubelet sets the weight of the Burstable slice when a pod starts, so this one must be gone by then.
         if pending:
-            ctx.wait_deleted([slot.pod])
+            ctx.wait_deleted([turn.pod])
 
 
-def _find_uneven(slots: list[Slot], tries: int) -> Slot | None:
-    """Return the slot to measure again so that the pods' steal time becomes similar. All must have a valid window."""
-    pods = {slot.pod for slot in slots}
-    medians = {pod: statistics.median(slot.steal for slot in slots if slot.pod == pod) for pod in pods}
+def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
+    """Return the turn to measure again so that the pods' steal time becomes similar. All must have a valid window."""
+    pods = {turn.pod for turn in turns}
+    medians = {pod: statistics.median(turn.steal for turn in turns if turn.pod == pod) for pod in pods}
     limit = min(medians.values()) + EVEN_STEAL
-    uneven = [slot for slot in slots if medians[slot.pod] > limit and slot.steal > limit]
-    candidates = [slot for slot in uneven if slot.failures + 1 < tries]
-    return min(candidates, key=lambda slot: (slot.failures, -slot.steal), default=None)
+    uneven = [turn for turn in turns if medians[turn.pod] > limit and turn.steal > limit]
+    candidates = [turn for turn in uneven if turn.failures + 1 < tries]
+    return min(candidates, key=lambda turn: (turn.failures, -turn.steal), default=None)
 
 
-def _announce(ctx: StageContext, slot: Slot, result: WindowResult) -> None:
+def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
     """Report the first window of its kind. Short bursts spoil windows without ever making the stage wait."""
     if result.validity is not Validity.SPOILED:
         reasons = " and ".join(result.reasons)
-        ctx.progress(f"repetition {slot.pair} of pod {slot.pod} is invalid, as {reasons}; repeating such windows")
+        ctx.progress(f"repetition {turn.pair} of pod {turn.pod} is invalid, as {reasons}; repeating such windows")
         return
     busiest = load.describe_busiest(load.find_busiest())
     left = quiet.format_budget(ctx.wait_budget.remaining_s)
@@ -227,19 +227,19 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
     )
 
 
-def _measure_slot(ctx: StageContext, slot: Slot, neighbour: RunningPod, done: float) -> WindowResult:
+def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:
     """Start the pod, run a window and request the pod's deletion."""
-    slot.windows += 1
-    is_first = slot.windows == 1
+    turn.windows += 1
+    is_first = turn.windows == 1
     again = "" if is_first else ", again"
-    ctx.status(f"repetition {slot.pair} of {ctx.params['pairs']}, {slot.pod}{again}", done)
-    target = ctx.add_pod(slot.pod, busy=1)
-    listing = f"pods-{slot.pair}-{slot.pod}.json" if is_first else f"retry-pods-{slot.label}.json"
+    ctx.status(f"repetition {turn.pair} of {ctx.params['pairs']}, {turn.pod}{again}", done)
+    target = ctx.add_pod(turn.pod, busy=1)
+    listing = f"pods-{turn.pair}-{turn.pod}.json" if is_first else f"retry-pods-{turn.label}.json"
     ctx.save(listing, ctx.kubectl.get_text("pods", "-A"))
-    result = _run_window(ctx, slot.label, target, neighbour)
+    result = _run_window(ctx, turn.label, target, neighbour)
     if result.validity is not Validity.VALID:
         displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
-    ctx.kill_pods([slot.pod])
+    ctx.kill_pods([turn.pod])
     return result
 
 
@@ -265,7 +265,7 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     with ctx.load.record(spoil_watch) as snapshots:
         text, problem = ctx.measure("cpu_window.py", f"window-{label}.jsonl", *argv, timeout_s=limit)
     spoil_watch.join()
-    is_local = ctx.cluster.node.controller_address is not None
+    is_local = ctx.cluster.node.local_address is not None
     record: JSON = {
         "snapshots": snapshots,
         "max_other_cores": MAX_OTHER_CORES,
@@ -299,7 +299,7 @@ def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
     """Return whether and how this machine explains an invalid window."""
     snapshots = record["snapshots"]
     whole = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
-    loads = [whole, usage.controller] if usage else [whole]
+    loads = [whole, usage.machine_load] if usage else [whole]
     if any(part and is_too_busy(part, MAX_OTHER_CORES) for part in loads):
         return Validity.SPOILED
     return Validity.CROWDED if usage and usage.steal > record["max_steal"] else Validity.INVALID

@@ -25,11 +25,11 @@ def _read_cores(shares: Shares, position: int) -> list[float] | None:
 
 
 def _select_windows(shares: Shares) -> dict[tuple[int, str], ValidWindow | None]:
-    return dict(zip(shares.slots, select_valid(shares), strict=True))
+    return dict(zip(shares.turns, select_valid(shares), strict=True))
 
 
-def _locate_window(place: Place, slot: tuple[int, str], window: object) -> Place:
-    pair, pod = slot
+def _locate_window(place: Place, turn: tuple[int, str], window: object) -> Place:
+    pair, pod = turn
     return replace(place, repetition=pair, pod=pod)
 
 

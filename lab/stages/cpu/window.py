@@ -62,7 +62,7 @@ class WindowUsage:
     steal: float
     outside_pods: float | None
     running: Mapping[str, float]
-    controller: MachineLoad | None
+    machine_load: MachineLoad | None
     max_steal_difference: float | None = None
 
 
@@ -127,7 +127,7 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
             "target": _compute_running_fraction(samples, "target", 1),
             "neighbour": _compute_running_fraction(samples, "neighbour", NEIGHBOURS),
         },
-        controller=compute_load(snapshots, first["t"] + offset, last["t"] + offset),
+        machine_load=compute_load(snapshots, first["t"] + offset, last["t"] + offset),
     )
 
 
@@ -211,4 +211,4 @@ def find_problems(
     too_short = usage.seconds < params["window_s"] - params["interval_s"] / 2
     if too_short or usage.longest_gap_s > MAX_GAP * params["interval_s"]:
         reasons.append(f"sampled {usage.seconds} s with a gap of {usage.longest_gap_s} s")
-    return (*reasons, *find_load_problems(usage.controller, max_other_cores))
+    return (*reasons, *find_load_problems(usage.machine_load, max_other_cores))

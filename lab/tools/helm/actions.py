@@ -10,7 +10,7 @@ from lab.manifest.read import Problem, SourceText, read
 ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
 """Matches an action within one line. See :func:`join_actions`."""
 ELSE = "else "
-"""The prefix of a scope that applies if the condition after it is false."""
+"""The prefix of a control structure that applies if the condition after it is false."""
 OPENING = ("with", "if", "range", "define", "block")
 """The keywords of the actions that `end` closes."""
 CACHED_LINES = 4096
@@ -67,17 +67,17 @@ def get_keyword(action: str) -> str:
     return match[0] if match else ""
 
 
-def update_scopes(scopes: list[str], line: str) -> None:
+def update_controls(controls: list[str], line: str) -> None:
     """Open and close the control structures of a line. The innermost open one comes last."""
     if "{{" not in line:
         return
     for keyword, action in _list_keywords(line):
         if keyword in OPENING:
-            scopes.append(action)
-        elif keyword == "else" and scopes:
-            scopes[-1] = action.removeprefix("else").strip() or ELSE + scopes[-1]
-        elif keyword == "end" and scopes:
-            scopes.pop()
+            controls.append(action)
+        elif keyword == "else" and controls:
+            controls[-1] = action.removeprefix("else").strip() or ELSE + controls[-1]
+        elif keyword == "end" and controls:
+            controls.pop()
 
 
 @functools.lru_cache(CACHED_LINES)

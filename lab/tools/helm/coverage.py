@@ -64,7 +64,9 @@ class ChartTemplates:
         """Return the documents of a template that have content."""
         location = template.location
         if location not in self._documents:
-            self._documents[location] = [entry for entry in split_documents(template.text) if entry.scopes is not None]
+            self._documents[location] = [
+                entry for entry in split_documents(template.text) if entry.controls is not None
+            ]
         return self._documents[location]
 
     def list_unreadable(self) -> list[Location]:
@@ -94,7 +96,7 @@ def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
     literal = {kind for document in documents for kind in document.kinds}
     foreign = [kind for kind in rendered if kind not in literal]
     # The certain sources of an object come first, and then the loops, which may have made all the rest.
-    for document in sorted(possible_pods, key=lambda entry: (bool(entry.scopes), not _is_repeated(entry))):
+    for document in sorted(possible_pods, key=lambda entry: (bool(entry.controls), not _is_repeated(entry))):
         own = document.pod_kinds or [*document.kinds, *foreign]
         kind = next((kind for kind in own if rendered[kind]), None)
         if kind is None:
@@ -104,4 +106,4 @@ def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
 
 
 def _is_repeated(document: Document) -> bool:
-    return any(scope.startswith("range") for scope in document.scopes or ())
+    return any(control.startswith("range") for control in document.controls or ())

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.tools.common.fragments import has_sign_of_pods
-from lab.tools.helm.actions import ACTION, CACHED_LINES, is_at_margin, is_silent, join_actions, update_scopes
+from lab.tools.helm.actions import ACTION, CACHED_LINES, is_at_margin, is_silent, join_actions, update_controls
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")
 _NAME = re.compile(r"^metadata:(?:\s*\n(?:(?:[ {].*)?\n)*?  name: *(.*)| *\{ *name: *([\w.-]+) *[,}])", re.MULTILINE)
@@ -94,7 +94,7 @@ class Document:
     lines: list[str] = field(default_factory=list)
     kinds: list[str] = field(default_factory=list)
     api_versions: list[str] = field(default_factory=list)
-    scopes: tuple[str, ...] | None = None
+    controls: tuple[str, ...] | None = None
     """The conditions around its first content, or None if it has no content."""
     has_unknown_text: bool = False
     """Whether an action prints at the left margin, where it can write a whole object."""
@@ -119,7 +119,7 @@ class Document:
     @property
     def may_contain_pod(self) -> bool:
         """Whether anything is unknown about its type, or that type may have a pod."""
-        if self.scopes is None:
+        if self.controls is None:
             return False
         if self.has_unknown_text or not self.kinds:
             return True
@@ -153,20 +153,20 @@ def may_contain_pod(text: str) -> bool:
 def split_documents(text: str) -> Iterator[Document]:
     """Yield the documents of a template whose actions were joined."""
     document = Document()
-    scopes: list[str] = []
+    controls: list[str] = []
     for index, line in enumerate(text.split("\n")):
         if document.has_body and line.startswith(" ") and "{{" not in line:
             # Such a line, as most are, tells nothing new about its document.
             document.lines.append(line)
             continue
         content = _read_content(line)
-        update_scopes(scopes, line)
+        update_controls(controls, line)
         if content.literal.startswith("---") or _starts_alternative(document, content.literal):
             yield document
             document = Document(start=index)
         document.lines.append(line)
-        if content.has_output and not any(scope.startswith("define") for scope in scopes):
-            _add_content(document, content, scopes)
+        if content.has_output and not any(control.startswith("define") for control in controls):
+            _add_content(document, content, controls)
     yield document
 
 
@@ -195,9 +195,9 @@ def _read_content(text: str) -> _Content:
     return _Content(literal, has_literal or bool(printing), prints_at_margin, declaration)
 
 
-def _add_content(document: Document, content: _Content, scopes: Sequence[str]) -> None:
-    if document.scopes is None:
-        document.scopes = tuple(scopes)
+def _add_content(document: Document, content: _Content, controls: Sequence[str]) -> None:
+    if document.controls is None:
+        document.controls = tuple(controls)
     if content.prints_at_margin:
         document.has_unknown_text = True
     if document.kinds and content.literal.startswith(" ") and not content.literal.isspace():

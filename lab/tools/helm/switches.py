@@ -30,7 +30,7 @@ class Switches:
         """Return a setting for each value that is false."""
         return tuple(_format(path, "true") for path in _find_false(self._values, ()))
 
-    def suggest(self, dependencies: Sequence[Dependency], scopes: Iterable[str], printed: str = "") -> Settings:
+    def suggest(self, dependencies: Sequence[Dependency], controls: Iterable[str], printed: str = "") -> Settings:
         """Return settings for the values that some conditions name, and that empty those in the text ``printed``."""
         wanted: dict[_Path, str] = {}
         prefix: _Path = ()
@@ -38,8 +38,8 @@ class Switches:
             paths = [_resolve(prefix, condition) for condition in dependency.conditions]
             wanted |= {path: "true" for path in paths if self._look_up(path) is False}
             prefix = (*prefix, dependency.name)
-        for scope in scopes:
-            wanted |= self._suggest_for_condition(prefix, scope)
+        for control in controls:
+            wanted |= self._suggest_for_condition(prefix, control)
         for _, name in _VALUE.findall(printed):
             path = _resolve(prefix, name)
             if isinstance(value := self._look_up(path), dict):
@@ -48,18 +48,18 @@ class Switches:
         parents = {path[:length] for path in wanted for length in range(len(path))}
         return tuple(_format(path, value) for path, value in wanted.items() if path not in parents)
 
-    def _suggest_for_condition(self, prefix: _Path, scope: str) -> dict[_Path, str]:
+    def _suggest_for_condition(self, prefix: _Path, control: str) -> dict[_Path, str]:
         wanted = {}
-        is_else = scope.startswith(ELSE)
-        for negation, name in _VALUE.findall(scope):
+        is_else = control.startswith(ELSE)
+        for negation, name in _VALUE.findall(control):
             path = _resolve(prefix, name)
             value = self._look_up(path)
             if bool(negation) != is_else:
                 if value is True:
                     wanted[path] = "false"
-            elif value is False or (value is _ABSENT and scope.startswith("if")):
+            elif value is False or (value is _ABSENT and control.startswith("if")):
                 wanted[path] = "true"
-        for literal, name in _COMPARISON.findall(scope):
+        for literal, name in _COMPARISON.findall(control):
             path = _resolve(prefix, name)
             if not is_else and self._look_up(path) != literal:
                 wanted[path] = literal

@@ -343,8 +343,8 @@ class Report:
         if self.other_namespaces:
             return f"none of {count(self.other_namespaces, 'object')} is in namespace {self.namespace}"
         if self.live:
-            scope = f"namespace {self.namespace}" if self.namespace else "the cluster"
-            return f"no pod and no workload in {scope}"
+            place = f"namespace {self.namespace}" if self.namespace else "the cluster"
+            return f"no pod and no workload in {place}"
         return "no YAML, JSON or TOML file was found"
 
 

@@ -99,12 +99,12 @@ class OtherValues:
     def _suggest(self) -> Iterator[Settings]:
         for template in self._sources.values():
             for block in find_blocks(template.text):
-                yield self._switches.suggest(template.path, block.scopes, block.value)
-            for scopes in find_block_includes(self.templates.chart, template.text):
-                yield self._switches.suggest(template.path, scopes)
+                yield self._switches.suggest(template.path, block.controls, block.value)
+            for controls in find_block_includes(self.templates.chart, template.text):
+                yield self._switches.suggest(template.path, controls)
         for template in sorted(self._list_disabled(self._printed), key=lambda entry: "containers" not in entry.text):
             for document in self._list_pod_documents(template):
-                yield self._switches.suggest(template.path, document.scopes or ())
+                yield self._switches.suggest(template.path, document.controls or ())
 
     def format_command(self, settings: Settings, *, is_search: bool = False) -> list[str]:
         """Return the command that renders the chart with some settings. A search may use the copy without keys."""

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from lab.manifest.read import SourceText
-from lab.tools.helm.actions import ACTION, ELSE, INDENT, get_keyword, is_silent, join_actions, update_scopes
+from lab.tools.helm.actions import ACTION, ELSE, INDENT, get_keyword, is_silent, join_actions, update_controls
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.scan.advice import TEMPLATE_NON_FIXES
@@ -41,7 +41,7 @@ class Block(NamedTuple):
 
     position: int
     value: str
-    scopes: tuple[str, ...]
+    controls: tuple[str, ...]
 
     @property
     def is_literal(self) -> bool:
@@ -93,11 +93,11 @@ def find_blocks(text: str) -> Iterator[Block]:
         spaces, actions, value = match.groups()
         if _list_printing([actions]) or not _is_in_pod_spec(lines, number, len(spaces)):
             continue
-        scopes: list[str] = []
+        controls: list[str] = []
         for earlier in (*lines[:number], actions):
-            update_scopes(scopes, earlier)
+            update_controls(controls, earlier)
         below = [value, *_read_block(lines[number + 1 :], len(spaces))]
-        block = Block(number, "\n".join(_COMMENT.sub("", entry) for entry in below), tuple(scopes))
+        block = Block(number, "\n".join(_COMMENT.sub("", entry) for entry in below), tuple(controls))
         if _may_be_empty(block):
             yield block
 
@@ -105,11 +105,11 @@ def find_blocks(text: str) -> Iterator[Block]:
 def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
     """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
     names = _list_block_helpers(chart)
-    scopes: list[str] = []
+    controls: list[str] = []
     for line in text.split("\n") if any(name in text for name in names) else ():
         if any(name in line for name in names):
-            yield tuple(scopes)
-        update_scopes(scopes, line)
+            yield tuple(controls)
+        update_controls(controls, line)
 
 
 @functools.lru_cache(1)
@@ -126,7 +126,7 @@ def _may_be_empty(block: Block) -> bool:
         # A key without any text is null, which is not an empty block.
         return bool(literal)
     inner = [action for action in ACTION.findall(block.value) if get_keyword(action) in ("if", "with", "else")]
-    conditions = inner + [scope for scope in block.scopes if not scope.startswith((ELSE, "range"))]
+    conditions = inner + [control for control in block.controls if not control.startswith((ELSE, "range"))]
     named = {value for condition in conditions for value in _find_values(condition)}
     if any(get_keyword(condition) == "with" for condition in conditions):
         named.add(".")

@@ -49,26 +49,28 @@ DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
 def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:
     """Return an experiment with a case for each workload and for the objects of each namespace.
 
-    Quotas and Pod Security judge the originals in a *home* namespace, as the pods that run differ in number and spec.
+    Quotas and Pod Security judge the originals in a *quota* namespace, as the pods that run differ in number and spec.
     """
     cases: dict[str, Case] = {}
-    homes: dict[object, str] = {}
+    quota_namespaces: dict[object, str] = {}
     for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
         cases.setdefault(f"{namespace.name}.objects", _build_namespace(namespace.name, namespace.objects))
         cases |= _build_services(namespace)
-        home = ""
+        quota_namespace = ""
         if admitting := workload.get_context(*ADMITTING):
             own_namespace = workload.namespace or get_namespace(admitting[0])
             object_ids = tuple(id(obj) for obj in admitting)
-            home = homes.setdefault((own_namespace, object_ids), f"{NAMESPACE}-home-{len(homes) + 1}")
-            home_objects = workload.get_context("LimitRange", *ADMITTING)
-            cases.setdefault(f"{home}.objects", _build_namespace(home, home_objects))
-        cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, home, workloads)
+            quota_namespace = quota_namespaces.setdefault(
+                (own_namespace, object_ids), f"{NAMESPACE}-home-{len(quota_namespaces) + 1}"
+            )
+            admitting = workload.get_context("LimitRange", *ADMITTING)
+            cases.setdefault(f"{quota_namespace}.objects", _build_namespace(quota_namespace, admitting))
+        cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, quota_namespace, workloads)
     return Experiment.from_cases(folder, tables, cases)
 
 
 def _build_pod_case(
-    workload: Workload, namespace: namespaces.Namespace, home: str, workloads: Sequence[Workload]
+    workload: Workload, namespace: namespaces.Namespace, quota_namespace: str, workloads: Sequence[Workload]
 ) -> Case:
     pod = build_pod(workload)
     if namespace.wanted:
@@ -83,7 +85,7 @@ def _build_pod_case(
         metadata=select_metadata(pod),
         origin=workload.origin,
         new_volumes=list_new_volumes(workload.owner),
-        home=home,
+        quota_namespace=quota_namespace,
         helm_hook=find_install_hook(workload),
         owner=select_owner(workload),
         replicas=workload.parallel_pods if is_counted else 0,

@@ -51,7 +51,7 @@ class Diagnosis:
     def as_json(self) -> dict[str, Any]:
         """Return the JSON representation."""
         incident = self.incident
-        limits = {limit.scope: math.ceil(limit.size) for limit in self.limits}
+        limits = {limit.level: math.ceil(limit.size) for limit in self.limits}
         return {
             "kind": incident.kind.value,
             "container": incident.container,
@@ -173,7 +173,7 @@ def _explain_oom_kill(incident: Incident, limits: Sequence[Limit], node_memory: 
 
 
 def _describe_limit(limit: Limit, incident: Incident) -> str:
-    if limit.scope == "pod":
+    if limit.level == "pod":
         text = f"The pod's containers share a memory limit of {limit.text}"
     elif limit.is_default or incident.has_default_limit:
         text = f"Its memory limit is {limit.text}, set by a LimitRange"

@@ -14,9 +14,9 @@ from lab.tools.why.running import apply_status
 
 
 class Limit(NamedTuple):
-    """The memory limit of a container or, if ``scope`` is ``pod``, of the cgroup that its containers share."""
+    """The memory limit of a container or, if ``level`` is ``pod``, of the cgroup that its containers share."""
 
-    scope: str
+    level: str
     size: Fraction
     text: str
     is_default: bool = False
@@ -35,11 +35,11 @@ def find_memory_limits(workload: Workload, container: str, minor: int) -> list[L
     resized = apply_defaults(desired, Behaviour.FIXED.defaults, limit_ranges)
     notation = Notation(spec, limit_ranges)
 
-    def build_limit(scope: str, size: Fraction, wanted: Fraction | None, *, is_default: bool = False) -> Limit:
+    def build_limit(level: str, size: Fraction, wanted: Fraction | None, *, is_default: bool = False) -> Limit:
         pending = ""
         if wanted and wanted != size:
             pending = Notation(desired).format("memory", wanted)
-        return Limit(scope, size, notation.format("memory", size), is_default, pending)
+        return Limit(level, size, notation.format("memory", size), is_default, pending)
 
     def get_size(resources: PodResources) -> Fraction | None:
         sizes = {name: entry.limits.get("memory") for name, _, entry in iter_containers(spec, resources)}

@@ -70,7 +70,7 @@ def _describe_incidents(record: PodRecord, explainer: Explainer) -> Iterator[str
     for diagnosis in diagnose(record, explainer):
         if diagnosis.incident.kind not in SERIOUS:
             continue
-        limits = [f"{limit.scope.capitalize()} memory limit: {limit.text}." for limit in diagnosis.limits]
+        limits = [f"{limit.level.capitalize()} memory limit: {limit.text}." for limit in diagnosis.limits]
         details = " ".join(limits) or diagnosis.incident.message
         yield f"{diagnosis.summary} {details}".strip()
 

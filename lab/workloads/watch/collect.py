@@ -124,8 +124,8 @@ def run_window(ctx: StageContext, number: int, names: Sequence[str], should_stop
     ctx.save(f"pods-{number}.json", pods)
     ctx.save(f"history-{number}.json", history.format())
     ctx.save(f"events-{number}.json", events)
-    controller = {"not_created": failures, "snapshots": snapshots}
-    ctx.save(f"controller-{number}.json", json.dumps(controller) + "\n")
+    local_record = {"not_created": failures, "snapshots": snapshots}
+    ctx.save(f"controller-{number}.json", json.dumps(local_record) + "\n")
     save_logs(ctx, cursor, number)
     ctx.save(f"watch-{number}.jsonl", output)
 

@@ -92,9 +92,9 @@ class _Window:
         self._exited = {
             record["id"] for record in self._select("cgroup") if record.get("id") and not record.get("populated")
         }
-        controller = json.loads(raw[f"controller-{number}.json"])
-        self.not_created = controller["not_created"]
-        snapshots = controller["snapshots"]
+        local_record = json.loads(raw[f"controller-{number}.json"])
+        self.not_created = local_record["not_created"]
+        snapshots = local_record["snapshots"]
         lab_start_s: float = snapshots[0]["wall"] if snapshots else 0.0
         lab_end_s: float = snapshots[-1]["wall"] if snapshots else 0.0
         self.duration_s = lab_end_s - lab_start_s

@@ -90,7 +90,11 @@ def accept(name, **options):
 
 @pytest.mark.parametrize(
     ("name", "fields"),
-    [("web-1", {"home": "home", "replicas": 4}), ("large-2", {"home": "home", "replicas": 1}), ("gpu-4", {})],
+    [
+        ("web-1", {"quota_namespace": "home", "replicas": 4}),
+        ("large-2", {"quota_namespace": "home", "replicas": 1}),
+        ("gpu-4", {}),
+    ],
 )
 def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fields):
     cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
@@ -124,7 +128,7 @@ def fail(stderr):
 )
 def test_the_pod_of_a_rejected_workload_is_not_submitted(error, reason):
     cluster = Cluster(fail(error))
-    response = cluster.check("gpu-4", owner=JOB, home="home", replicas=2)
+    response = cluster.check("gpu-4", owner=JOB, quota_namespace="home", replicas=2)
 
     assert admission.format_rejection(response.stderr) == reason
     assert cluster.dry_runs == [JOB | {"metadata": {"name": "gpu", "namespace": "home"}}]
@@ -197,7 +201,7 @@ def test_an_incomplete_substitution_is_an_error_unless_the_original_is_rejected(
 )
 def test_a_failure_of_kubectl_is_not_a_rejection(responses, created, error):
     with pytest.raises(error):
-        Cluster(*responses, created=created).check("web-1", home="home", replicas=4)
+        Cluster(*responses, created=created).check("web-1", quota_namespace="home", replicas=4)
 
 
 @pytest.mark.parametrize("reason", ["status unknown for quota: budget", 'serviceaccount "default" not found'])
@@ -216,9 +220,11 @@ def test_a_namespace_that_is_not_ready_is_not_a_rejection(monkeypatch, reason):
     ("residents", "replicas", "namespace", "created"),
     [([], 4, "home", 4), (["other-1"], 999, "home", 200), ([], 0, "home", 0), (["web-1-1"], 4, "lab", 0)],
 )
-def test_the_original_and_its_replicas_are_admitted_once_in_their_home(residents, replicas, namespace, created):
+def test_the_original_and_its_replicas_are_admitted_once_in_their_quota_namespace(
+    residents, replicas, namespace, created
+):
     cluster = accept("web-1", residents=residents)
-    cluster.check("web-1", {"nodeName": "node"}, home="home", replicas=replicas)
+    cluster.check("web-1", {"nodeName": "node"}, quota_namespace="home", replicas=replicas)
 
     assert [pod["metadata"]["namespace"] for pod in cluster.dry_runs] == [namespace, "lab"]
     names = [(pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in cluster.replicas]
@@ -240,7 +246,7 @@ def test_the_original_and_its_replicas_are_admitted_once_in_their_home(residents
 )
 def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
     cluster = accept("web-1", created=created)
-    cluster.check("web-1", home="home", replicas=wanted)
+    cluster.check("web-1", quota_namespace="home", replicas=wanted)
     remarks = admission.read_admissions(cluster.raw)["web-1"].remarks
     assert re.fullmatch(pattern, "".join(remarks[1:]))
 

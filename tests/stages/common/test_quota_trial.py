@@ -4,8 +4,8 @@ import pytest
 
 from lab.stages.common import quota_trial
 from lab.stages.common.admission import read_admissions
-from lab.stages.common.quota_records import read_homes
-from tests.quota_helper import HOME, INVALID, Server, make_workload, roll, submit
+from lab.stages.common.quota_records import read_quota_namespaces
+from tests.quota_helper import INVALID, QUOTA_NAMESPACE, Server, make_workload, roll, submit
 
 FITS = "a rollout's surge of 1 pod fits"
 
@@ -68,8 +68,8 @@ def test_a_later_stage_does_not_repeat_the_trial(tmp_path):
     server = Server(1500)
     _, first = submit(server, [make_workload("web", 500)], tmp_path)
     _, second = submit(server, [make_workload("web", 500)], tmp_path)
-    assert list(read_homes(first)) == [HOME]
-    assert read_homes(second) == {}
+    assert list(read_quota_namespaces(first)) == [QUOTA_NAMESPACE]
+    assert read_quota_namespaces(second) == {}
 
 
 def test_a_pod_that_is_created_again_keeps_its_remarks(tmp_path):

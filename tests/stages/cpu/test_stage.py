@@ -140,7 +140,7 @@ def without_counter(record: Record, step: int) -> Record:
 
 
 def snapshots(pod: str, edit):
-    """Change every snapshot of the controller in a pod's windows; ``edit(snapshot, number, count)``."""
+    """Change every snapshot of the local machine in a pod's windows; ``edit(snapshot, number, count)``."""
 
     def edit_all(data: Record) -> None:
         items = data["snapshots"]
@@ -240,8 +240,8 @@ MUTANTS = [
     Mutant(name="a long gap", change=grow(CTL, only_samples(0, 1, *range(4, 30))), verdicts=UNKNOWN),
     Mutant(name="target's counter not read", change=grow(EMP, counter_gone), verdicts=UNKNOWN),
     Mutant(name="neighbour without a counter", change=grow(CTL, without_counter), verdicts=UNKNOWN),
-    Mutant(name="controller not recorded", change=drop("controller-{}.json", EMP), verdicts=UNKNOWN),
-    Mutant(name="controller recorded too late", change=snapshots(CTL, too_late), verdicts=UNKNOWN),
+    Mutant(name="machine load not recorded", change=drop("controller-{}.json", EMP), verdicts=UNKNOWN),
+    Mutant(name="machine load recorded too late", change=snapshots(CTL, too_late), verdicts=UNKNOWN),
     Mutant(name="other work on this machine", change=snapshots(EMP, busy_machine), verdicts=UNKNOWN),
     Mutant(name="etcd ended in the window", change=snapshots(CTL, etcd_gone), verdicts=UNKNOWN),
     Mutant(name="plan missing", change=lambda raw: raw.pop("plan.json"), verdicts=UNKNOWN),

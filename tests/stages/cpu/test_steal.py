@@ -55,7 +55,7 @@ class Node:
         context.configure_mock(measure=self._measure, progress=self.lines.append, save=self.raw.__setitem__)
         context.load = SimpleNamespace(snapshots=[], record=record_quiet_machine)
         context.cluster.node.facts = {"vcpus": str(self.cpus)}
-        context.cluster.node.controller_address = "10.0.2.2" if self.is_local else None
+        context.cluster.node.local_address = "10.0.2.2" if self.is_local else None
         context.ensure_pods = lambda names, **changes: dict.fromkeys(names, SimpleNamespace(uid="uid"))
         context.get_node_json.return_value = CAPTURE["node.json"]
 

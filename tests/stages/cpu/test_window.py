@@ -77,7 +77,7 @@ def usage(**changed: Any) -> WindowUsage:
 
 def load(**changed: Any) -> MachineLoad:
     """Return the load of an otherwise idle machine, with some values changed."""
-    return replace(VALID.controller, **changed)
+    return replace(VALID.machine_load, **changed)
 
 
 def read_real_window(release: str, version: str) -> tuple[str, str, dict[str, Any]]:
@@ -173,9 +173,9 @@ def test_a_window_within_every_limit_is_valid():
         {"cores": {**dict.fromkeys(CORES, 0.0), "kubepods": 0.02}},
         {"outside_pods": 0.5},
         {"outside_pods": 0.0},
-        {"controller": load(other_cores=0.1)},
-        {"controller": load(other_cores=None)},
-        {"controller": load(other_cores=None, vcpu_wait=0.1)},
+        {"machine_load": load(other_cores=0.1)},
+        {"machine_load": load(other_cores=None)},
+        {"machine_load": load(other_cores=None, vcpu_wait=0.1)},
     ],
 )
 def test_a_window_at_a_limit_is_valid(changed):
@@ -195,10 +195,10 @@ def test_a_window_at_a_limit_is_valid(changed):
         ({"weights_after": {"target-pod": "21"}}, "weight changed"),
         ({"longest_gap_s": 2.001}, "gap of 2.001 s"),
         ({"seconds": 3.499}, "sampled 3.499 s"),
-        ({"controller": None}, "not recorded"),
-        ({"controller": load(other_cores=0.11)}, "0.11 cores"),
-        ({"controller": load(other_cores=None, vcpu_wait=0.101)}, "waited 10.1%"),
-        ({"controller": load(control_plane_cores={"etcd": None, "x": 0.1})}, "not read: etcd"),
+        ({"machine_load": None}, "not recorded"),
+        ({"machine_load": load(other_cores=0.11)}, "0.11 cores"),
+        ({"machine_load": load(other_cores=None, vcpu_wait=0.101)}, "waited 10.1%"),
+        ({"machine_load": load(control_plane_cores={"etcd": None, "x": 0.1})}, "not read: etcd"),
     ],
 )
 def test_a_window_beyond_a_limit_is_invalid(changed, reason):
@@ -226,7 +226,7 @@ def test_a_window_without_a_required_counter_is_invalid(name):
 
 
 def test_all_reasons_are_given():
-    reasons = find_problems(usage(busy=0.5, steal=0.2, controller=None), PARAMS)
+    reasons = find_problems(usage(busy=0.5, steal=0.2, machine_load=None), PARAMS)
 
     assert len(reasons) == 3
 
@@ -280,29 +280,29 @@ def test_fewer_than_two_samples_are_invalid(samples):
     assert parse_window(*make_files(samples), PARAMS) == (None, ("fewer than two samples",))
 
 
-@pytest.mark.parametrize("controller", [None, "", "{}", '{"snapshots": []}', '{"snapshots": [{}]}', "[1]"])
-def test_malformed_snapshots_are_invalid(controller):
+@pytest.mark.parametrize("machine_load", [None, "", "{}", '{"snapshots": []}', '{"snapshots": [{}]}', "[1]"])
+def test_malformed_snapshots_are_invalid(machine_load):
     text, _ = make_files()
 
-    assert parse_window(text, controller, PARAMS)[1] != ()
+    assert parse_window(text, machine_load, PARAMS)[1] != ()
 
 
 @settings(max_examples=60)
 @given(part=st.floats(0, 0.9999))
 def test_a_truncated_window_is_invalid(part):
-    text, controller = make_files()
+    text, machine_load = make_files()
     whole = text.rstrip("\n")
 
-    assert parse_window(whole, controller, PARAMS)[1] == ()
+    assert parse_window(whole, machine_load, PARAMS)[1] == ()
     truncated = whole[: int(len(whole) * part)]
-    _, problems = parse_window(truncated, controller, PARAMS)
+    _, problems = parse_window(truncated, machine_load, PARAMS)
     assert problems != ()
 
 
 @settings(max_examples=60)
-@given(text=st.text(max_size=200), controller=st.none() | st.text(max_size=50))
-def test_arbitrary_text_is_invalid_and_never_raises(text, controller):
-    assert parse_window(text, controller, PARAMS)[1] != ()
+@given(text=st.text(max_size=200), machine_load=st.none() | st.text(max_size=50))
+def test_arbitrary_text_is_invalid_and_never_raises(text, machine_load):
+    assert parse_window(text, machine_load, PARAMS)[1] != ()
 
 
 @pytest.mark.parametrize("records", [{2: {"usage_usec": [1]}}, {6: {"usage_usec": None}}, {2: {"stat": 1}}])
@@ -335,7 +335,7 @@ def test_the_smallest_possible_clock_offset_is_assumed(first, last, expected):
     snapshots = [snapshot(wall, control_plane_s={"etcd": wall**2}) for wall in range(first, last + 1)]
     window, _ = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)
 
-    assert window.controller == compute_load(snapshots, *expected)
+    assert window.machine_load == compute_load(snapshots, *expected)
 
 
 def test_other_work_excludes_idle_and_stolen_time_the_node_and_its_control_plane():
@@ -393,9 +393,9 @@ def test_a_real_window_is_invalid_on_a_busy_machine(release, version, damage, re
 
 @pytest.mark.parametrize(("recorded", "is_valid"), [({}, False), ({"free_cores": 3}, False), ({"free_cores": 4}, True)])
 def test_other_work_may_use_half_of_the_recorded_free_cores(recorded, is_valid):
-    text, controller = make_files()
+    text, machine_load = make_files()
     snapshots = [
-        {**entry, **recorded, "node_s": 0, "control_plane_s": {}} for entry in json.loads(controller)["snapshots"]
+        {**entry, **recorded, "node_s": 0, "control_plane_s": {}} for entry in json.loads(machine_load)["snapshots"]
     ]
     problems = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)[1]
     assert ["1.65 cores" in problem for problem in problems] == ([] if is_valid else [True])

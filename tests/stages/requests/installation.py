@@ -70,7 +70,7 @@ def redirect_to(host: RecordingHost) -> Iterator[None]:
 def install(host: RecordingHost, cell: Cell, experiment: Experiment, folder: Path, *, user_access: bool) -> Cluster:
     """Install a cell on the fake node. Call this within :func:`redirect_to`."""
     facts = {"engine": "kvm", "vcpus": "2", "memory_mib": "4096"}
-    node = Node(id="node", provider="local", host=host, folder=folder, facts=facts, controller_address="192.0.2.1")
+    node = Node(id="node", provider="local", host=host, folder=folder, facts=facts, local_address="192.0.2.1")
     releases = Mock(get=lambda product, version: FakeBinaries(version))
     scripts = {name: SCRIPTS[name] for name in START_SCRIPTS[cell.distro]}
     installer = distro(cell.distro)(releases, scripts, lambda: "amd64")

@@ -24,7 +24,7 @@ def open_chart(**templates):
 
 
 @pytest.mark.parametrize(
-    ("scopes", "settings"),
+    ("controls", "settings"),
     [
         (["if and .Values.up $.Values.down"], ("down=true",)),
         (["if not .Values.up"], ("up=false",)),
@@ -34,8 +34,8 @@ def open_chart(**templates):
         (["if .Values.new", "if .Values.new.enabled"], ("new.enabled=true",)),
     ],
 )
-def test_conditions_suggest_values(scopes, settings):
-    assert Switches(Chart(Location("a.tgz", "a"), {"values.yaml": VALUES})).suggest((), scopes) == settings
+def test_conditions_suggest_values(controls, settings):
+    assert Switches(Chart(Location("a.tgz", "a"), {"values.yaml": VALUES})).suggest((), controls) == settings
 
 
 def test_the_switches_of_a_subchart_have_its_name_unless_the_parent_sets_them():

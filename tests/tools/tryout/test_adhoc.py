@@ -33,7 +33,7 @@ def test_the_node_fits_the_overhead_and_the_huge_pages():
     assert sizing.count_huge_pages(workloads) == {"2Mi": 32}
 
 
-def test_quotas_and_pod_security_apply_only_in_the_home_namespace(tmp_path):
+def test_quotas_and_pod_security_apply_only_in_the_quota_namespace(tmp_path):
     text = """
     - {apiVersion: v1, kind: Namespace, metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: baseline, x: y}}}
     - {apiVersion: v1, kind: ResourceQuota, metadata: {namespace: a}}
@@ -47,7 +47,7 @@ def test_quotas_and_pod_security_apply_only_in_the_home_namespace(tmp_path):
     experiment = adhoc.build_experiment(parse_workloads(text, "pods.yaml"), tmp_path)
 
     cases = [experiment.cases[name] for name in experiment.pods]
-    assert [(case.namespace, case.home, case.replicas) for case in cases] == [
+    assert [(case.namespace, case.quota_namespace, case.replicas) for case in cases] == [
         ("lab", "", 0), ("lab", "lab-home-1", 4), ("lab", "lab-home-1", 3)
     ]  # fmt: skip
     namespace, quota = experiment.cases["lab-home-1.objects"].objects

@@ -18,8 +18,8 @@ LIFE = read_raw("tests/captures/life/raw")
 
 
 def move_lab_clock(raw, lead_s):
-    def move(controller):
-        for snapshot in controller["snapshots"]:
+    def move(local_record):
+        for snapshot in local_record["snapshots"]:
             snapshot["wall"] += lead_s
 
     moved = dict(raw)

@@ -341,9 +341,9 @@ def test_a_median_does_not_hide_a_failed_or_missing_repetition(changes, key, exp
     assert read_container(damage(BUILD, *changes), "plain", "build")[key] == expected
 
 
-def add_other_work(controller):
-    name, user_ticks, *rest = controller["snapshots"][-1]["stat"].split()
-    controller["snapshots"][-1]["stat"] = " ".join([name, str(int(user_ticks) + 1000), *rest])
+def add_other_work(local_record):
+    name, user_ticks, *rest = local_record["snapshots"][-1]["stat"].split()
+    local_record["snapshots"][-1]["stat"] = " ".join([name, str(int(user_ticks) + 1000), *rest])
 
 
 @pytest.mark.parametrize(

@@ -59,9 +59,9 @@ class RunnerContext:
         return (entry.file, entry.namespace, entry.title) in releases
 
     def diagnose(
-        self, find_ranges: Callable[[str, str | None], Sequence[Object]], scope: str | None
+        self, find_ranges: Callable[[str, str | None], Sequence[Object]], selected: str | None
     ) -> Iterator[ScanDiagnosis]:
-        """Diagnose the runners. ``scope`` is the namespace to which the scan is restricted."""
+        """Diagnose the runners. ``selected`` is the namespace to which the scan is restricted."""
         sharing = Counter(runner.job_namespace for runner in self.runners)
         for runner in self.runners:
             namespace = runner.job_namespace
@@ -70,7 +70,7 @@ class RunnerContext:
             yield diagnose_runner(
                 self._complete(runner, jobs),
                 tuple(find_ranges(runner.file, namespace)),
-                all_ranges=is_live and not _may_move_jobs(runner) and scope in (None, namespace),
+                all_ranges=is_live and not _may_move_jobs(runner) and selected in (None, namespace),
                 clean_jobs=bool(jobs) and not any(job.has_block for job in jobs),
             )
 

@@ -139,8 +139,8 @@ def _change_pods(experiment: Experiment, search: Search) -> Experiment:
     cases = dict(experiment.cases)
     for name in experiment.pods:
         spec = apply_changes(cases[name].spec or {}, list_changes(search.rounds[0], search.limits, name))
-        home = cases[name].home if name not in search.rounds[0].stored else ""
-        cases[name] = structs.replace(cases[name], spec=spec, home=home, replicas=0)
+        quota_namespace = cases[name].quota_namespace if name not in search.rounds[0].stored else ""
+        cases[name] = structs.replace(cases[name], spec=spec, quota_namespace=quota_namespace, replicas=0)
     settings = structs.replace(experiment.get_settings("watch"), duration_s=search.duration_s)
     return replace(experiment, cases=cases, stages={**experiment.stages, "watch": settings})
 

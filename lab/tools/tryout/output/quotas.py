@@ -12,7 +12,7 @@ from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.admission import Admission, read_admissions
-from lab.stages.common.quota_records import STUCK, Home, Quota, read_homes
+from lab.stages.common.quota_records import STUCK, Quota, QuotaNamespace, read_quota_namespaces
 from lab.terminal import console
 from lab.tools.inputs.scope import cite
 from lab.tools.tryout.namespaces import get_name
@@ -28,29 +28,29 @@ INCOMPLETE = "not all of its pods are counted; those that a quota rejects may ta
 def show(workloads: Sequence[Workload], readings: Sequence[Reading]) -> None:
     """Print a table for each quota, with a column per version. Print nothing if there is no quota."""
     by_pod = {make_pod_name(workload): workload for workload in workloads}
-    namespaces: dict[str, dict[str, Home]] = {}
+    namespaces: dict[str, dict[str, QuotaNamespace]] = {}
     for reading in readings:
-        for name, home in read_homes(reading.raw()).items():
-            if by_pod[home.pods[0]].get_context("ResourceQuota"):
-                namespaces.setdefault(name, {})[reading.cell.version] = home
+        for name, quota_namespace in read_quota_namespaces(reading.raw()).items():
+            if by_pod[quota_namespace.pods[0]].get_context("ResourceQuota"):
+                namespaces.setdefault(name, {})[reading.cell.version] = quota_namespace
     if not namespaces:
         return
     admissions = [read_admissions(reading.raw()) for reading in readings]
-    for homes in namespaces.values():
-        members = [by_pod[pod] for pod in next(iter(homes.values())).pods]
-        _show_quotas(members[0], homes)
-        _show_stuck(by_pod, homes)
+    for quota_namespaces in namespaces.values():
+        members = [by_pod[pod] for pod in next(iter(quota_namespaces.values())).pods]
+        _show_quotas(members[0], quota_namespaces)
+        _show_stuck(by_pod, quota_namespaces)
         _show_caveats(members, admissions)
     console.show(LIMITS, "dim")
 
 
-def _show_quotas(workload: Workload, homes: Mapping[str, Home]) -> None:
-    """``homes`` has one namespace by version, and ``workload`` is one of its members."""
+def _show_quotas(workload: Workload, quota_namespaces: Mapping[str, QuotaNamespace]) -> None:
+    """``quota_namespaces`` has one namespace by version, and ``workload`` is one of its members."""
     by_name: dict[str, dict[str, Quota]] = {}
-    for version, home in homes.items():
-        if home.error:
-            console.show(printable(f"\n{version}: cannot read the quotas: {home.error}"), "yellow")
-        for quota in home.quotas:
+    for version, quota_namespace in quota_namespaces.items():
+        if quota_namespace.error:
+            console.show(printable(f"\n{version}: cannot read the quotas: {quota_namespace.error}"), "yellow")
+        for quota in quota_namespace.quotas:
             by_name.setdefault(quota.name, {})[version] = quota
     titles = {get_name(obj): cite(obj) for obj in workload.get_context("ResourceQuota")}
     for name, quotas in by_name.items():
@@ -76,10 +76,10 @@ def _format_usage(quota: Quota, resource: str) -> str:
     return f"{used} of {hard} ({percent} %)"
 
 
-def _show_stuck(by_pod: Mapping[str, Workload], homes: Mapping[str, Home]) -> None:
+def _show_stuck(by_pod: Mapping[str, Workload], quota_namespaces: Mapping[str, QuotaNamespace]) -> None:
     stuck = []
-    for version, home in homes.items():
-        stuck += [(pod, version) for pod in home.stuck]
+    for version, quota_namespace in quota_namespaces.items():
+        stuck += [(pod, version) for pod in quota_namespace.stuck]
     for pod, versions in group_pairs(stuck).items():
         line = f"{by_pod[pod].title}: {STUCK} on {' and '.join(versions)}, because no surge pod fits."
         console.show(printable(line), "bold red")
