@@ -55,7 +55,7 @@ class PartialList(list[str]):
 
 
 def build_text(stored: str, parts: Iterable[Part]) -> str:
-    """Return the stored text, as a :class:`PartialText` if it has an unknown part. Adjacent visible parts are joined."""
+    """Return the stored text, as a :class:`PartialText` if a part is unknown. Adjacent visible parts are joined."""
     joined: list[Part] = []
     for part in parts:
         if joined and isinstance(part, str) and isinstance(joined[-1], str):

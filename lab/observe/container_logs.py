@@ -63,7 +63,8 @@ class ContainerLog:
                 view[match[1]] = _read_partial_value(line, unknown) if unknown else _parse_value(match[2].strip())
                 value_lines[match[1]] = record["line"]
             elif unknown and _NAME_START.fullmatch(start):
-                # The unknown part may hold the rest of a name and a newer value. A line before the tail has a name of its own.
+                # The unknown part may hold the rest of a name and a newer value.
+                # A line before the tail has a name of its own.
                 replaced = [name for name in view if name.startswith(start) and record["tail"]]
                 view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], unknown)
         if len(value_lines) >= MAX_NAMES:

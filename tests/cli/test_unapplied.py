@@ -57,7 +57,7 @@ def test_an_empty_block_is_possibly_affected_if_something_may_add_requests(files
 
 
 @needs_kubectl
-def test_a_patch_that_was_applied_leaves_no_doubt():
+def test_a_patch_that_was_applied_leaves_no_warning():
     patch = PATCHES.replace(ADD, "{op: add, path: /spec/containers/0/resources, value: {}}")
     write({"web.yaml": pod(spec=EMPTY_BLOCK), K: f"{{resources: [web.yaml], {patch}}}"})
 

@@ -41,7 +41,7 @@ def test_the_engine_is_named_only_where_it_can_be_the_cause(engine, spec, messag
 @pytest.mark.parametrize(
     ("lacks", "exit_code", "is_named"), [("kcmp", 139, True), ("kcmp", 1, False), ("", 139, False)]
 )
-def test_a_crash_on_an_outdated_kernel_is_doubted(lacks, exit_code, is_named):
+def test_a_crash_on_an_outdated_kernel_is_explained(lacks, exit_code, is_named):
     event = Event(kind=Kind.TERMINATED, time_s=1, pod="web", uid="1", exit_code=exit_code)
     causes = Engine(is_user_mode=True, kernel_lacks=lacks).explain(build_spec(), [], events=[event])
     assert ["can crash" in text for text in causes] == [True] * is_named

@@ -133,7 +133,7 @@ def test_a_period_without_samples_may_have_been_starved(times, unsampled_s):
         )
 
 
-def test_a_gap_casts_doubt_only_on_its_own_period():
+def test_missing_samples_affect_only_their_own_period():
     waits = read(sample_idle_node([*range(31), *range(70, 101)]))
     assert (waits.find(0, 30), waits.find(70, 100)) == (None, None)
     assert waits.find(45, 50).cause is Cause.UNSAMPLED

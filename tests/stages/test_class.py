@@ -225,7 +225,7 @@ def test_mutant_of_the_feature_gates_is_detected(version):
 def test_an_unparsable_mutant_reports_the_reason():
     raw = load("v1.34.12", STAGE)
     cut("cgroups.jsonl")(raw)
-    judgement = judged(STAGE, "v1.34.12", raw)
+    result = judged(STAGE, "v1.34.12", raw)
 
-    assert re.search(r"pod-cgroups: .*not JSON", judgement.problem)
-    assert {judgement.reason for judgement in judgement.judgements} == {judgement.problem}
+    assert re.search(r"pod-cgroups: .*not JSON", result.problem)
+    assert {judgement.reason for judgement in result.judgements} == {result.problem}

@@ -1,4 +1,4 @@
-"""The node setup, which the lab itself gives a node: the build of its kernel, and the Services that the experiment needs.
+"""The node setup: the build of the lab's kernel, and the Services that the experiment needs.
 
 The user chose neither, and both can decide a measurement, so attempts share a table only if they agree in them. Unlike
 a provider or a node size, they are no place to return to: an attempt replaces an older one.

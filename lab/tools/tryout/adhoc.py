@@ -60,11 +60,10 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
         if admitting := workload.get_context(*ADMITTING):
             own_namespace = workload.namespace or get_namespace(admitting[0])
             object_ids = tuple(id(obj) for obj in admitting)
-            quota_namespace = quota_namespaces.setdefault(
-                (own_namespace, object_ids), f"{NAMESPACE}-home-{len(quota_namespaces) + 1}"
-            )
-            admitting = workload.get_context("LimitRange", *ADMITTING)
-            cases.setdefault(f"{quota_namespace}.objects", _build_namespace(quota_namespace, admitting))
+            new_name = f"{NAMESPACE}-home-{len(quota_namespaces) + 1}"
+            quota_namespace = quota_namespaces.setdefault((own_namespace, object_ids), new_name)
+            objects = workload.get_context("LimitRange", *ADMITTING)
+            cases.setdefault(f"{quota_namespace}.objects", _build_namespace(quota_namespace, objects))
         cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, quota_namespace, workloads)
     return Experiment.from_cases(folder, tables, cases)
 

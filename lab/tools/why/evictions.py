@@ -37,6 +37,6 @@ def _requests_none(resource: str, spec: Object) -> bool:
     except ParseError:
         # The explanation of the pod names the quantity.
         return False
-    parts = [*pod.all_containers, pod.part] if pod.part else pod.all_containers
+    parts = [*pod.all_containers, pod.block] if pod.block else pod.all_containers
     # A limit is the default of its request.
     return not any(part.requests.get(resource, part.limits.get(resource)) for part in parts)

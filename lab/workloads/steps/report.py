@@ -49,19 +49,19 @@ class _ChangeFilter:
 
 def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
     """Return the result and the events of every step, and the pods and values that it changed or that claims read."""
-    results = []
+    step_results = []
     states: list[Entry] = []
     changes = _ChangeFilter()
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
     for name, step in results.steps.items():
-        results.append(_describe_result(step))
+        step_results.append(_describe_result(step))
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
             states += changes.hide_unchanged(state)
     return [
-        Table(("Step",), results),
+        Table(("Step",), step_results),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
         Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
         Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),

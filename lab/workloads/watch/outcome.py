@@ -3,7 +3,7 @@
 Bad news and good news both need evidence, and "cannot tell" is what remains. For example, this pod is *not* ready,
 although each of its containers is fine, because its Ready condition is False::
 
-    migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with an indication KEPT_RUNNING for proxy
+    migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with KEPT_RUNNING for proxy
 """
 
 from __future__ import annotations

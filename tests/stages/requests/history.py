@@ -72,7 +72,7 @@ def find_problem(entries: Sequence[Entry], current: Entry) -> str:
         # Otherwise, this change of the identity would excuse a later change of the requests.
         return f"The identity of the attempts changed. Record that with: {UPDATE}"
     if len(entries) > 1 and not newest.may_follow(entries[-2]):
-        return f"The ledger's newest entry has neither a new identity nor a reason. Restore the ledger.\n{CHOICES}"
+        return f"The history's newest entry has neither a new identity nor a reason. Restore the history.\n{CHOICES}"
     return ""
 
 

@@ -53,7 +53,7 @@ def test_the_history_accounts_for_the_requests(tmp_path, name):
 
     problem = history.find_problem(history.read().get(name, []), current)
     if not problem and stored != text:
-        problem = f"The transcript is not the one in the ledger. Run: {history.UPDATE}"
+        problem = f"The transcript is not the one in the history. Run: {history.UPDATE}"
 
     if problem:
         diff = difflib.unified_diff(stored.splitlines(True), text.splitlines(True), path.name, "now")

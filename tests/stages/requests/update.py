@@ -43,7 +43,7 @@ def main() -> None:
         parser.error(f"unknown scenario {min(unknown)}; available: {', '.join(SCENARIOS)}")
     if refused := update(args.scenarios or list(SCENARIOS), args.same_results):
         sys.exit(f"Nothing was updated. The requests of {', '.join(refused)} changed.\n{history.CHOICES}")
-    print("The transcripts and the ledger are up to date. Review them with `git diff`.")
+    print("The transcripts and the history are up to date. Review them with `git diff`.")
 
 
 if __name__ == "__main__":

@@ -216,7 +216,7 @@ def test_the_templates_of_one_object_have_distinct_titles():
     assert len(set(answer._choose_titles(twins).values())) == 2
 
 
-def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_in_doubt():
+def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_uncertain():
     assert list_causes(judge("migrate", deadline_s=300, turns=99)) == [Cause.KEPT_RUNNING]
 
 
@@ -225,7 +225,7 @@ def test_a_failing_probe_is_no_survival_beside_a_failed_container():
     pod = read_pod("wrong-port")
     both = replace(pod, containers={"other": read_pod("tools").containers["app"], **pod.containers})
     trial = read_trial(replace(WATCH, pods={name: both}), Target(name, "app"), has_pod_limit=False)
-    assert not trial.assessment.is_survival
+    assert not trial.outcome.is_survival
 
 
 def test_a_peak_is_never_below_a_sample():

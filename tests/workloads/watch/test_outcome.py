@@ -40,7 +40,7 @@ def answer(pod, expected):
     return assessment.exit_code, describe_outcome(pod, assessment)
 
 
-def test_a_deadline_in_doubt_outranks_a_job_that_has_not_completed():
+def test_an_uncertain_deadline_outranks_a_job_that_has_not_completed():
     assert list_causes(read_pod(OUTCOMES, "used"), replace(JOB, deadline_s=300, turns=99)) == [Cause.NEAR_DEADLINE]
 
 

@@ -88,7 +88,7 @@ def test_claims_about_classes_memory_and_oom_kills_stand():
     assert decide(stage.STAGE, starve_watch(WATCH), expression)[0].verdict is Verdict.HELD
 
 
-def test_a_value_in_doubt_is_not_exported():
+def test_an_unknown_value_is_not_exported():
     values = stage.STAGE.values(stage.parse(starve_watch(WATCH)))
     assert {value.value for value in values if value.pod == "probe-5" and value.name == "restarts"} == {None}
 
