@@ -106,7 +106,9 @@ def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
     """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
     names = _list_block_helpers(chart)
     controls: list[str] = []
-    for line in text.split("\n") if any(name in text for name in names) else ():
+    if not any(name in text for name in names):
+        return
+    for line in text.split("\n"):
         if any(name in line for name in names):
             yield tuple(controls)
         update_controls(controls, line)
