@@ -94,14 +94,16 @@ article: $(ARTICLE_PACKAGES) .venv/.installed ## reproduce the article: all vers
 summary: .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)
 
-test: setup ## run all tests except e2e; tests on real nodes use cached binaries or LAB_ARTIFACTS
+# The tests start `lab` hundreds of times. With PYTHONDONTWRITEBYTECODE, each start would compile it again.
+test: setup ## run all tests except those of `make e2e`; tests on real nodes use cached binaries or LAB_ARTIFACTS
+	$(BIN)/python -m compileall -q lab
 	$(BIN)/pytest $(PARALLEL) $(PYTEST_FLAGS)
 
 test-fast: .venv/.tools ## run the tests that need no node
 	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node' $(PYTEST_FLAGS)
 
-e2e: setup ## run the end-to-end tests: all stages, a killed run, a fake k3s, QEMU, API servers
-	$(BIN)/pytest -m e2e $(PYTEST_FLAGS)
+e2e: setup ## run the end-to-end tests: long scenarios, all stages, a killed run, a fake k3s, QEMU, API servers
+	$(BIN)/pytest -m 'e2e or scenario' $(PYTEST_FLAGS)
 
 lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/ruff check .

@@ -17,6 +17,7 @@ from lab.observe import starvation
 from lab.tools.why.computing import list_known_minors
 from tests import reaper
 from tests.engines import Engine, select_qemu
+from tests.waiting import Waiting
 
 ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
@@ -55,6 +56,16 @@ def pytest_configure(config):
     """Workers inherit the mark of the first process."""
     if not hasattr(config, "workerinput"):
         reaper.start()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionstart(session):
+    """With workers, the first process is free to say what they are doing."""
+    plugins = session.config.pluginmanager
+    if plugins.has_plugin("dsession") and (reporter := plugins.get_plugin("terminalreporter")):
+        waiting = Waiting(lambda line: reporter.write(f"\n{line}\n", flush=True))
+        plugins.register(waiting)
+        waiting.start()
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -52,6 +52,7 @@ def classes(cluster, *names):
     }
 
 
+@pytest.mark.scenario
 def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_with, tmp_path):
     require_version(OLD)
     old = cell(OLD)

@@ -16,6 +16,8 @@ from tests.image_helper import build_shell_image
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import build_pod, build_service, keep_cluster
 
+pytestmark = pytest.mark.scenario
+
 SERVE = ["sh", "-c", "echo hello >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"]
 WEBHOOK = """\
 import http.server, json, ssl

@@ -33,6 +33,7 @@ def build_pod(name, **fields):
     return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "lab"}, "spec": spec})
 
 
+@pytest.mark.scenario
 def test_isolated_pods_reach_only_each_other(kubernetes, node_with, host_port, tmp_path):
     def run(*args):
         return kubectl.call("-n", "lab", *args).stdout

@@ -15,6 +15,8 @@ from lab.nodes.local.network import LOCAL_ADDRESS, NODE_ADDRESS
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import IMAGE, build_pod, build_service, keep_cluster
 
+pytestmark = pytest.mark.scenario
+
 MANIFEST = str(Path(__file__).with_name("two_tiers.yaml"))
 CONNECT = "for address; do nc -w 3 $address -e true 2>/dev/null && echo open || echo closed; done"
 HANDLER = {"host": LOCAL_ADDRESS, "port": 80}

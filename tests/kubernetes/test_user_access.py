@@ -5,12 +5,16 @@ import os
 import re
 from pathlib import Path
 
+import pytest
+
 from lab.cli.main import main
 from lab.core.model import Cell
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
 from tests.kubernetes.conftest import PATIENCE_S, wait_for_condition
+
+pytestmark = pytest.mark.scenario
 
 CELL = Cell(distro="upstream", version="v1.36.5")
 

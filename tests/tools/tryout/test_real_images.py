@@ -40,6 +40,7 @@ def test_a_version_that_alone_had_no_services_is_named(has_services):
     assert "without Services or DNS on v1.37.1 only" in describe_network(has_services)
 
 
+@pytest.mark.scenario
 @pytest.mark.alone
 def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys, caplog):
     # This restores the level that --verbose sets.
@@ -71,6 +72,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert hog["run_s"] is not None
 
 
+@pytest.mark.scenario
 @pytest.mark.alone
 def test_a_real_node_finds_a_limit(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
