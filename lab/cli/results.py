@@ -47,7 +47,13 @@ def summary(
     junit: JunitOption = None,
     as_json: console.JsonOption = False,
 ) -> int:
-    """Write results/summary.md from the stored results and print the conclusion."""
+    """Write results/summary.md from the stored results and print the conclusion.
+
+    Examples:
+      lab summary
+      lab summary experiments/swap --html report.html
+      lab summary --check
+    """
     from lab.cli.reader import open_results
     from lab.report import ci
     from lab.report.summary_files import read_notes, write_reports

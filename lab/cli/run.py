@@ -62,6 +62,11 @@ def run(
 ) -> int:
     """Measure what versions of Kubernetes do to the experiment's pods, on temporary nodes.
 
+    Examples:
+      lab run --versions v1.34.12,v1.37.1
+      lab run --versions 1.37 --stage quota --quick
+      lab run experiments/swap --versions 1.36,1.37 --missing
+
     Exit code:
       0  no claim is falsified or unknown
       1  a claim is falsified

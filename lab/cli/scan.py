@@ -65,6 +65,11 @@ def scan(
 ) -> None:
     """Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36, and show how to fix them.
 
+    Examples:
+      lab scan . --render
+      lab scan --helm ./chart -f production.yaml
+      lab scan --live
+
     Exit code:
       0  not affected
       1  affected or possibly affected

@@ -121,6 +121,10 @@ def try_pod(
     LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses in the input are applied. Values that
     differ from `lab why` are marked.
 
+    Examples:
+      lab try web.yaml --versions 1.36,1.37
+      lab try web.yaml --versions 1.37 --real-images
+
     Exit code:
       0  measured or rejected
          with --find-limit: every container has a tested limit

@@ -66,6 +66,10 @@ def why(
     OOM kills, evictions and restarts in a pod's status come first.
     LimitRanges and RuntimeClasses in the input are applied.
 
+    Examples:
+      lab why web.yaml --versions 1.36,1.37
+      lab why --live -n shop deployment/web
+
     Exit code:
       0  success
       2  unreadable input or no pod

@@ -1,6 +1,7 @@
 """The help of every subcommand in an 80-column terminal."""
 
 import re
+import shlex
 from itertools import pairwise
 
 import pytest
@@ -45,7 +46,7 @@ def test_a_paragraph_fills_its_lines(read_help, name):
     description, _, _ = read_help(name).partition("╭")
     lines = [line.rstrip() for line in description.splitlines()]
     for line, following in pairwise(lines):
-        is_list_item = re.match(r" +\d  |  ", following) or line.endswith(":")
+        is_list_item = re.match(r" +\d  |  | lab ", following) or line.endswith(":")
         if line and following and not is_list_item:
             assert len(f"{line} {following.split()[0]}") >= WIDTH - 1
 
@@ -72,3 +73,13 @@ def test_the_common_options_come_first(read_help, name):
 def test_each_subcommand_names_its_own_default_provider(read_help, name, default):
     words = read_help(name).replace("│", " ").split()
     assert default in " ".join(words)
+
+
+@pytest.mark.parametrize("name", ["run", "try", "why", "scan", "summary"])
+def test_the_examples_are_valid_command_lines(read_help, name):
+    examples = re.findall(rf"^ lab {name}\b(.*)", read_help(name), flags=re.MULTILINE)
+    assert len(examples) >= 2
+    command = typer.main.get_command(build_app(name)).commands[name]
+    for example in examples:
+        context = command.make_context(name, shlex.split(example))
+        assert not context.args
