@@ -11,6 +11,7 @@ from typing import Any
 import yaml
 
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
+from lab.claims import rounding
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
@@ -141,15 +142,18 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
     return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest)
 
 
-def evaluate_effect(effect: Effect, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
-    """Return an effect's text for a cell, and whether it is good (None if neutral or unknown)."""
-    if view is None:
+def evaluate_effect(claim: Claim, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
+    """Return the text of a claim's effect for a cell, and whether it is good (None if neutral or unknown)."""
+    effect = claim.effect
+    if effect is None or view is None:
         return NOT_MEASURED, None
     shown = evaluate_expression(effect.show, cell, view)
     if shown.reason:
         return NOT_MEASURED, None
     is_number = isinstance(shown.value, (int, float)) and not isinstance(shown.value, bool)
     text = f"{shown.value:g}" if is_number else str(shown.value)
+    thresholds = rounding.list_thresholds(filter(None, (claim.predict, claim.falsify, effect.good)))
+    text = rounding.format_precisely(effect.show, thresholds, cell, view) or text
     if effect.good is None:
         return text, None
     return text, evaluate_condition(effect.good, cell, view).value

@@ -291,7 +291,7 @@ class Analysis:
         views = {attempt.cell.name: attempt.view for attempt in attempts if attempt.stage == claim.stage}
         if not any(cell.name in views for cell in cells):
             return None
-        texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
+        texts = [evaluate_effect(claim, cell, views.get(cell.name)) for cell in cells]
         return EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts)
 
     def describe_missed_effect(self, claim: Claim) -> str:

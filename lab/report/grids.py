@@ -71,7 +71,7 @@ class Grid:
         sentences = [self.caption] if self.caption else []
         unnamed = [column for column in self.columns if not column.versions]
         if self.default_versions and len(unnamed) == len(self.columns):
-            sentences.append(f"These values apply to {self.default_versions}")
+            sentences.append(f"The following values apply to {self.default_versions}")
         elif self.default_versions and unnamed:
             sentences.append(f"A column that names no version applies to {self.default_versions}")
         return sentences

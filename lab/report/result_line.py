@@ -61,7 +61,7 @@ def _list_effects(reading: Reading, claims: Sequence[Claim]) -> list[str]:
     by_goodness: dict[bool | None, list[str]] = {False: [], None: [], True: []}
     for claim in claims:
         if claim.effect and claim.stage == reading.stage:
-            text, is_good = evaluate_effect(claim.effect, reading.cell, reading.view)
+            text, is_good = evaluate_effect(claim, reading.cell, reading.view)
             by_goodness[is_good].append(f"{strip_markup(claim.effect.label)}: {text}")
     return [*by_goodness[False], *by_goodness[None], *by_goodness[True]]
 

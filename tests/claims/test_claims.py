@@ -522,4 +522,4 @@ def test_a_verdict_is_a_pure_function(view):
 )
 def test_an_effect_shows_its_value_and_whether_it_is_good(fields, view, expected):
     (parsed,) = claims.parse_claims(document(block(effect=f"{{label: L, {fields}}}")))
-    assert claims.evaluate_effect(parsed.effect, CELL, view) == expected
+    assert claims.evaluate_effect(parsed, CELL, view) == expected

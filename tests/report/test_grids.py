@@ -71,7 +71,7 @@ def test_a_wide_table_shows_first_what_differs_between_versions(readings):
     for part in differing:
         assert [column.versions for column in part.columns] == ["every version", AFFECTED, "1.37"]
     assert [column.versions for column in common.columns] == ["", ""]
-    assert common.list_captions() == ["These values apply to every version"]
+    assert common.list_captions() == ["The following values apply to every version"]
 
 
 def test_the_pods_are_listed_once_with_their_stored_requests_and_limits(readings):
@@ -146,7 +146,7 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
     analysis = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
-    assert build_grids(analysis, "kernel")[0].list_captions() == ["These values apply to 1.36"]
+    assert build_grids(analysis, "kernel")[0].list_captions() == ["The following values apply to 1.36"]
 
 
 def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):

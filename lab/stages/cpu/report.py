@@ -48,7 +48,7 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
         position = "second" if len(shares.compare) == 2 else "last"
         row = (f"{position} pod relative to the first",)
         ratio = compute_ratio(shares)
-        relative = None if ratio is None else _measure_share(ratio, "{:.0%}")
+        relative = None if ratio is None else _measure_share(ratio, "{:.1%}")
         entries += [
             Entry(row, "", "Requested"),
             Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last)),

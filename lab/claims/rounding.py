@@ -1,0 +1,44 @@
+"""Round the figure of an effect so that it cannot seem to contradict the verdict."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from lab.claims.expressions import compile_expression, evaluate_expression
+from lab.core.model import Cell
+
+_MOST_DECIMALS = 6
+
+
+def list_thresholds(expressions: Iterable[str]) -> list[float]:
+    """Return the numbers that some expressions contain."""
+    nodes = [node for text in expressions for node in ast.walk(compile_expression(text))]
+    values = [node.value for node in nodes if isinstance(node, ast.Constant)]
+    return [value for value in values if isinstance(value, int | float) and not isinstance(value, bool)]
+
+
+def format_precisely(show: str, thresholds: Collection[float], cell: Cell, view: Mapping[str, Any]) -> str:
+    """Return ``percent(x)`` or ``round(x)`` with more decimals if it would reach or cross a threshold; else nothing.
+
+    With the threshold 0.1, ``percent(0.0996)`` gives ``9.96%`` and ``percent(0.104)`` gives ``10.4%``.
+    """
+    call = compile_expression(show)
+    if not isinstance(call, ast.Call) or ast.unparse(call.func) not in ("percent", "round"):
+        return ""
+    scale, unit = (100, "%") if ast.unparse(call.func) == "percent" else (1, "")
+    value, *rest = (evaluate_expression(ast.unparse(argument), cell, view).value for argument in call.args)
+    if not isinstance(value, float):
+        return ""
+    written = rest[0] if rest else 0
+    limits = [round(threshold * scale, _MOST_DECIMALS) for threshold in thresholds]
+    exact = round(value * scale, _MOST_DECIMALS)
+    decimals = written
+    while any(_compare(round(exact, decimals), limit) != _compare(exact, limit) for limit in limits):
+        decimals += 1
+    return f"{exact:.{max(decimals, 0)}f}{unit}" if decimals > written else ""
+
+
+def _compare(value: float, limit: float) -> int:
+    return (value > limit) - (value < limit)
