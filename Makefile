@@ -84,7 +84,7 @@ $(BIN)/docker-registry: | .venv/.installed
 	mv .venv/registry/usr/bin/docker-registry $@
 	rm -r .venv/registry
 
-run: packages .venv/.installed ## show the finding in a quick run on local nodes: v1.37.1 with and without the fix, one repetition per stage
+run: packages .venv/.installed ## take a quick look on local nodes: v1.37.1 with its fix on and off, one repetition per stage
 	$(BIN)/lab run --quick --stages $(STAGES) --versions $(VERSIONS) --gate-leg $(GATE_LEG) \
 		--results $(RESULTS) $(LOCAL) $(RUN_FLAGS)
 
