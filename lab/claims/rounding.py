@@ -13,10 +13,11 @@ _MOST_DECIMALS = 6
 
 
 def list_thresholds(expressions: Iterable[str]) -> list[float]:
-    """Return the numbers that some expressions contain."""
+    """Return the numbers that some expressions contain, with either sign."""
     nodes = [node for text in expressions for node in ast.walk(compile_expression(text))]
     values = [node.value for node in nodes if isinstance(node, ast.Constant)]
-    return [value for value in values if isinstance(value, int | float) and not isinstance(value, bool)]
+    numbers = [value for value in values if isinstance(value, int | float) and not isinstance(value, bool)]
+    return numbers + [-number for number in numbers]
 
 
 def format_precisely(show: str, thresholds: Collection[float], cell: Cell, view: Mapping[str, Any]) -> str:
@@ -25,6 +26,8 @@ def format_precisely(show: str, thresholds: Collection[float], cell: Cell, view:
     With the threshold 0.1, ``percent(0.0996)`` gives ``9.96%`` and ``percent(0.104)`` gives ``10.4%``.
     """
     call = compile_expression(show)
+    while isinstance(call, ast.IfExp):
+        call = call.body if evaluate_expression(ast.unparse(call.test), cell, view).value else call.orelse
     if not isinstance(call, ast.Call) or ast.unparse(call.func) not in ("percent", "round"):
         return ""
     scale, unit = (100, "%") if ast.unparse(call.func) == "percent" else (1, "")

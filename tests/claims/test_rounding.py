@@ -19,9 +19,11 @@ CELL = Cell(distro="upstream", version="v1.37.1", gates=())
         ("round(x)", 29.7, "29.7"),
         ("round(x, 1)", 29.97, "29.97"),
         ("round(x)", 35.2, ""),
+        ("round(x)", -5.3, "-5.3"),
+        ("'none' if x == 0 else round(x)", 29.7, "29.7"),
         ("x", 29.7, ""),
     ],
 )
 def test_decimals_are_added_only_next_to_a_threshold(show, value, text):
-    thresholds = list_thresholds(["x < 0.10", "not 30 <= x < 60 or gate('A', True)"])
+    thresholds = list_thresholds(["-5 < x < 0.10", "not 30 <= x < 60 or gate('A', True)"])
     assert format_precisely(show, thresholds, CELL, {"x": value}) == text
