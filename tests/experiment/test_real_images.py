@@ -20,7 +20,7 @@ from lab.workloads.watch.stage import manifests
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads
 
-MANIFEST = ROOT / "tests" / "tryout" / "real_images.yaml"
+MANIFEST = ROOT / "tests" / "tools" / "tryout" / "real_images.yaml"
 
 
 def build(tmp_path, text, **tables):
