@@ -1,6 +1,6 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
 .DEFAULT_GOAL := help
-.PHONY: help setup packages test-packages venv-package run article summary test test-fast e2e lint mutate confirm-k3s constraints clean
+.PHONY: help setup packages test-packages venv-package run article experiments summary test test-fast e2e lint mutate confirm-k3s constraints clean
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
@@ -90,6 +90,9 @@ run: packages .venv/.installed ## take a quick look on local nodes: v1.37.1 with
 
 article: $(ARTICLE_PACKAGES) .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
+
+experiments: packages .venv/.installed ## run every experiment on VERSIONS, on local nodes, and list the claims that do not hold
+	$(BIN)/python -m lab.cli.experiments $(VERSIONS)
 
 summary: .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)

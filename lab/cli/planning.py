@@ -24,15 +24,15 @@ if TYPE_CHECKING:
     from lab.runner.plan import Plan
 
 
-def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
-    """Build the plan and its services; raise UsageError for conflicting flags."""
+def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Plan, Lab]:
+    """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
     from lab.runner.cells import apply_path, make_cells
     from lab.runner.validation import check_provider, choose_distro
 
     experiment = Experiment.find(flags.folder)
-    if experiment.node.real_images:
+    if warns and experiment.node.real_images:
         warn_about_real_images(flags.artifacts)
     preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
     provider = _choose_provider(flags, nodes, experiment)

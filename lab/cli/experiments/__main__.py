@@ -1,0 +1,78 @@
+"""The program behind `make experiments`. Its arguments are versions or folders of binaries."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.cli.experiments import closing
+from lab.cli.experiments.comparison import compare_claims
+from lab.cli.experiments.jobs import plan_jobs
+from lab.cli.experiments.running import Runner
+from lab.cli.setup import open_releases, warn_about_real_images
+from lab.core import model
+from lab.core.files import explain_os_error
+from lab.core.formatting import count
+from lab.core.model import Interrupted, LabError, UsageError
+from lab.terminal import console
+
+_FAILURES = (model.EXIT_USAGE, model.EXIT_RESULTS, model.EXIT_NODE, model.EXIT_LEFT_BEHIND, model.EXIT_BUG)
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Return the most severe exit code of all runs, with the meanings of `lab run`."""
+    try:
+        return _check_versions(" ".join(arguments).replace(",", " ").split())
+    except LabError as error:
+        console.print_error(str(error))
+        return error.exit_code
+    except OSError as error:
+        console.print_error(explain_os_error(error))
+        return model.EXIT_NODE
+    except KeyboardInterrupt:
+        return model.EXIT_INTERRUPTED
+
+
+def _check_versions(texts: Sequence[str]) -> int:
+    artifacts = Path(os.environ["LAB_ARTIFACTS"]) if os.environ.get("LAB_ARTIFACTS") else None
+    jobs, skipped = plan_jobs(_resolve_versions(texts), artifacts)
+    if not jobs:
+        closing.show_omissions(jobs, {}, skipped)
+        raise UsageError("no experiment can run")
+    if any(job.lab.experiment.node.real_images for job in jobs):
+        warn_about_real_images(artifacts)
+    # Without its binaries, every job of a version would fail in the same way.
+    for job in {job.cell: job for job in jobs if job.plan_rest().stages}.values():
+        job.lab.kubernetes.prepare(job.cell, job.lab.provider.name)
+    runner = Runner(jobs)
+    finished = sum(not job.plan_rest().stages for job in jobs)
+    console.say(f"{count(finished, 'run')} finished earlier, {len(skipped)} cannot start, {runner.describe_rest()}")
+    try:
+        runner.run()
+    except Interrupted as error:
+        console.print_error(f"{error}; the same command continues with what is missing")
+        return error.exit_code
+    comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
+    closing.show_claims(comparisons)
+    closing.show_omissions(jobs, runner.exit_codes, skipped)
+    codes = [code for code in runner.exit_codes.values() if code in _FAILURES]
+    codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
+    if any(job.plan_rest().stages for job in jobs):
+        console.show("\nThe same command measures what is missing or unknown again.")
+        codes.append(model.EXIT_UNKNOWN)
+    return model.combine_exit_codes(codes)
+
+
+def _resolve_versions(texts: Sequence[str]) -> list[str]:
+    """Look up each minor version once. A folder stays as it is, because each run registers it."""
+    if not texts:
+        raise UsageError("no version given; for example: make experiments VERSIONS=v1.37.1")
+    releases = open_releases()
+    resolved = {releases.version(text): text for text in texts}
+    return [text if "/" in text else version for version, text in resolved.items()]
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,79 @@
+"""Print the closing table, and what it leaves out."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from lab.cli.experiments.comparison import Comparison, Measured
+from lab.cli.experiments.jobs import Job, Skipped, name_experiment
+from lab.cli.experiments.running import locate_log
+from lab.core.formatting import count
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
+from lab.terminal import console
+
+NOT_MEASURED = "not measured"
+
+
+def show_claims(comparisons: Sequence[Comparison]) -> None:
+    """Print the measured claims that do not hold, with their evidence, and count the others."""
+    measured = [entry for entry in comparisons if entry.now]
+    failed = [entry for entry in measured if not entry.holds]
+    total = f"{len(measured) - len(failed)} of {count(len(measured), 'measured claim')} held."
+    if unmeasured := len(comparisons) - len(measured):
+        total += f" Not measured: {count(unmeasured, 'claim')}."
+    console.show(f"\n{total}", "bold")
+    if failed:
+        console.show("")
+        console.show_table(["", "Claim", "Version", "Verdict", "Earlier release"], _list_rows(failed))
+        console.show("\nEvidence:")
+    for number, entry in enumerate(failed, start=1):
+        assert entry.now is not None
+        console.show_line(f"{number}  {entry.now.evidence}")
+    unconfirmed = [entry for entry in measured if entry.holds and not (entry.before and _has_held(entry.before))]
+    _show_list(
+        "These hold, but are not known to hold on the earlier release:",
+        [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry.before)}" for entry in unconfirmed],
+    )
+
+
+def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, int], skipped: Sequence[Skipped]) -> None:
+    """Print the runs that failed or did not finish, and the experiments that cannot run."""
+    problems = []
+    for job in jobs:
+        code = exit_codes.get(job.title, EXIT_OK)
+        if code not in (EXIT_OK, EXIT_FALSIFIED):
+            problems.append(f"{job.title}: `lab run` exited with {code}; see {locate_log(job)}")
+    _show_list("Failed or incomplete:", problems)
+    _show_list("Not run:", [f"{entry.title}: {entry.reason}" for entry in skipped])
+
+
+def _list_rows(comparisons: Sequence[Comparison]) -> list[list[str]]:
+    rows = []
+    for number, entry in enumerate(comparisons, start=1):
+        verdict = str(entry.now.verdict) if entry.now else NOT_MEASURED
+        rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry.before)])
+    return rows
+
+
+def _has_held(measured: Measured) -> bool:
+    return measured.verdict is Verdict.HELD
+
+
+def _name_claim(entry: Comparison) -> str:
+    return f"{name_experiment(entry.job.folder)}: {entry.claim.id}"
+
+
+def _format_earlier(before: Measured | None) -> str:
+    if before is None:
+        return "no earlier release was measured"
+    if before.verdict is None:
+        return f"not claimed for {before.attempt.cell.label}"
+    origin = " (reference)" if before.attempt.is_reference else ""
+    return f"{before.verdict} on {before.attempt.cell.label}{origin}"
+
+
+def _show_list(heading: str, lines: Sequence[str]) -> None:
+    if lines:
+        console.show(f"\n{heading}", "bold")
+    for line in lines:
+        console.show(f"- {line}")
