@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
@@ -42,6 +42,9 @@ LAZY_GC = {"GOGC": "off", "GOMEMLIMIT": "768MiB"}
 """Most compiler processes exit below this limit, so they never collect garbage. The output is the same."""
 
 GO_ENV = {"CGO_ENABLED": "0", "GOARCH": "amd64", "GOFLAGS": "-mod=mod", "GOOS": "linux", "GOWORK": "off"}
+
+NEWER_GO = re.compile(r"(?:requires go >= |go: download go)(1\.\d+)(\.\d+)?")
+"""Go's words if its version is too old and it may not, or cannot, download a newer toolchain."""
 
 HYPERKUBE = """\
 package main
@@ -255,9 +258,21 @@ def run(
         out.seek(0)
         errors.seek(0)
         if child.returncode:
-            tail = errors.read()[-2000:]
-            raise NodeError(f"{' '.join(argv)} exited with status {child.returncode}:\n{tail}")
+            reason = _explain_failure(out.read(), errors.read())
+            raise NodeError(f"{' '.join(argv)} exited with status {child.returncode}:\n{reason}")
         return out.read()
+
+
+def _explain_failure(stdout: str, stderr: str) -> str:
+    """Return the reason that a command gave, and what to set if Go is too old."""
+    lines = stderr[-2000:].splitlines()
+    # `go mod download -json` reports an error in its result.
+    with suppress(ValueError, LookupError, TypeError):
+        lines.append(json.loads(stdout)["Error"])
+    if needed := NEWER_GO.search("\n".join(lines)):
+        version = needed[1] + (needed[2] or ".0")
+        lines.append(f"set GOTOOLCHAIN=go{version}, or to a later release that your Go proxy has, or install such a Go")
+    return "\n".join(lines)
 
 
 def _wait_one_tick(child: subprocess.Popen[bytes]) -> bool:

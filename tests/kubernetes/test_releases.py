@@ -338,3 +338,26 @@ def test_an_unavailable_addon_is_reported_once_and_is_not_an_error(tmp_path):
         addons = kubernetes.prepare_addons(CELL)
         assert (addons.files, addons.problem) == ({}, "kube-proxy v1.37.1 could not be downloaded or built")
     assert sum("no Services or DNS" in message and "no go" in message for message in messages) == 1
+
+
+def test_no_default_version_is_a_pre_release():
+    assert [version for version in KNOWN["upstream"] + KNOWN["k3s"] if "-" in version] == []
+
+
+@pytest.mark.parametrize(
+    ("script", "reason", "toolchain"),
+    [
+        ("""echo '{"Error": "unknown revision v1.38.0"}'""", "unknown revision v1.38.0", None),
+        (r"""printf %s '{"Error": "it requires go \u003e= 1.27.0 (running go 1.26.8)"}'""", "go >= 1.27.0", "1.27.0"),
+        ("echo 'go: go.mod requires go >= 1.28 (running go 1.26.8)' >&2", "go >= 1.28", "1.28.0"),
+        ("echo 'go: download go1.27.1 for linux/amd64: toolchain not available' >&2", "not available", "1.27.1"),
+    ],
+)
+def test_a_failure_of_go_has_its_reason_and_the_toolchain_to_set(tmp_path, script, reason, toolchain):
+    (tmp_path / "go").write_text(f"{script}\nexit 1\n")
+    with pytest.raises(NodeError, match=reason) as caught:
+        build.run(["sh", "go"], tmp_path, print)
+    if toolchain:
+        assert f"set GOTOOLCHAIN=go{toolchain}," in str(caught.value)
+    else:
+        assert "GOTOOLCHAIN" not in str(caught.value)
