@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.model import UsageError, Verdict
-from lab.core.version import RELEASE, Version
-from lab.kubernetes.releases import fetch_newest_patch
+from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
+from lab.kubernetes.releases import ARCH, KUBERNETES, fetch_newest_patch
 from lab.results.identity import node_setup
 from lab.results.store import Attempt
+
+_ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-)?({RELEASE_OR_PRERELEASE.pattern})(?:-{ARCH}(?:\.xz)?)?")
+"""The name of a multi-call binary of Kubernetes, or of a folder with its components."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,8 +99,8 @@ def list_releases(first: str, last: str, artifacts: Path | None) -> tuple[list[s
 
 
 def _list_in_folder(folder: Path) -> set[str]:
-    matches = [RELEASE.search(path.name) for path in folder.iterdir()]
-    return {match[0] for match in matches if match}
+    matches = [_ARTIFACT.fullmatch(path.name) for path in folder.iterdir()]
+    return {match[1] for match in matches if match}
 
 
 def _list_published(first: int, last: int) -> set[str]:
@@ -111,10 +115,13 @@ def _list_published(first: int, last: int) -> set[str]:
 
 def _list_on_proxy() -> set[str]:
     argv = ["go", "list", "-m", "-versions", "k8s.io/kubernetes"]
+    advice = "pass a folder of binaries with --artifacts"
     try:
-        result = subprocess.run(argv, capture_output=True, text=True, check=True, timeout=120)
+        result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120)
     except (OSError, subprocess.SubprocessError) as error:
-        raise UsageError(f"cannot list releases ({error}): pass a folder of binaries with --artifacts") from error
+        raise UsageError(f"cannot list releases ({error}): {advice}") from error
+    if result.returncode:
+        raise UsageError(f"cannot list releases ({result.stderr.strip()}): {advice}")
     return {version for version in result.stdout.split() if RELEASE.fullmatch(version)}
 
 

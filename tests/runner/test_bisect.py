@@ -43,6 +43,13 @@ def test_bounds_with_equal_or_missing_verdicts():
         search(RELEASES, lambda release: UNKNOWN)
 
 
+def test_only_the_versions_that_a_folder_has_are_listed(tmp_path):
+    others = ("k3s-v1.37.2+k3s1-linux-amd64", "kube-proxy-v1.37.3-linux-amd64.xz")
+    for name in ("hyperkube-v1.38.0-rc.0-linux-amd64.xz", "v1.38.0-beta.0", *others):
+        (tmp_path / name).touch()
+    assert list_releases("v1.37.1", "v1.38.1", tmp_path)[0] == ["v1.37.1", "v1.38.0-beta.0", "v1.38.0-rc.0", "v1.38.1"]
+
+
 def test_releases_are_listed_from_an_artifacts_folder(tmp_path):
     for name in ("hyperkube-v1.34.4-linux-amd64.xz", "hyperkube-v1.35.4-linux-amd64", "v1.36.5", "etcd-v3.6.16.xz"):
         (tmp_path / name).touch()
