@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from lab.core.model import UsageError
+from lab.kubernetes.locked_gates import check_not_locked
 
 if TYPE_CHECKING:
     from lab.core.model import Cell, Environment
@@ -127,7 +128,8 @@ class Distro(ABC):
 
     @classmethod
     def check_gates(cls, cell: Cell) -> None:
-        """Reject per-component feature gates if the components share a process."""
+        """Reject a change of a locked feature gate, and per-component gates if the components share a process."""
+        check_not_locked(cell.gates, cell)
         for gate in cell.gates:
             if gate.component is not None and not cls.has_separate_components:
                 raise UsageError(

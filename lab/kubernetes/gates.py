@@ -7,7 +7,8 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
-from lab.core.model import GATED_COMPONENTS, Cell, NodeError, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, UsageError
+from lab.kubernetes.locked_gates import explain_lock, find_locked_value
 from lab.kubernetes.node_facts import parse_feature_gates
 from lab.nodes.host import Command, LocalHost
 
@@ -17,6 +18,8 @@ DEPENDENT_GATES = {
         ("PodLevelResourceManagers", 36),
         ("PodLevelResourcesFixKubeletQOSClass", 37),
         ("PodLevelResourcesFixDefaulting", 37),
+        ("PodLevelResourcesFixInitContainerLimits", 38),
+        ("PerPodPIDLimit", 38),
     )
 }
 """Dependent feature gates, with the minor version that added them (pkg/features/kube_features.go)."""
@@ -49,6 +52,20 @@ def read_known_gates(binary: Path) -> frozenset[str]:
     return frozenset(re.findall(r"([A-Za-z0-9]+)=true\|false \(", help_text))
 
 
+def accepts_unlisted_gate(apiserver: Path, gate: Gate, version: str) -> bool:
+    """Ask an API server whether it has a gate that the help omits because it is stable or deprecated.
+
+    Raise UsageError if the gate is locked to the other value. All components link the same list of gates.
+    """
+    flag = f"--feature-gates={gate.name}={str(gate.enabled).lower()}"
+    # The gates are set before the version is printed.
+    answer = LocalHost().run(Command(argv=(str(apiserver), flag, "--version"), check=False))
+    if "feature is locked to" in answer.stderr:
+        raise UsageError(explain_lock(gate, version))
+    # Any other objection, such as one about its dependents, may not apply together with the other gates.
+    return "unrecognized feature gate" not in answer.stderr
+
+
 def select_known_gates(cell: Cell, component: str, list_known: ListKnown) -> dict[str, bool]:
     """Return the gates to set on a component, which would exit if it were given one that it does not know."""
     gates = resolve_gates(cell, component)
@@ -61,6 +78,8 @@ def check_gates_exist(cell: Cell, list_known: ListKnown) -> None:
         components = [gate.component] if gate.component else GATED_COMPONENTS
         if any(gate.name in list_known(component) for component in components):
             continue
+        if find_locked_value(gate.name, cell) is not None:
+            raise UsageError(f"{cell.version} no longer has the feature gate {gate.name}, which was locked; remove it")
         known: set[str] = set()
         for component in components:
             known.update(list_known(component))

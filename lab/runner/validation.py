@@ -6,10 +6,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from lab.core.model import ResultsError, UsageError
-from lab.experiment import Experiment, isolation
+from lab.core.model import Cell, Gate, ResultsError, UsageError
+from lab.experiment import Experiment, isolation, upgrade_path
 from lab.experiment.images import list_sources
 from lab.experiment.schema import to_tuple
+from lab.kubernetes.locked_gates import check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.nodes.digitalocean.provider import DropletProvider
@@ -74,6 +75,9 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     has_steps = any(stage.name == "steps" for stage in plan.stages)
     if has_steps and (commands := experiment.list_node_commands()):
         checks.append(partial(lab.provider.check_commands_allowed, commands))
+    for cell in plan.cells:
+        targets = upgrade_path.list_targets(experiment, cell) if has_steps else []
+        checks += [partial(_check_locked_gates, target, experiment) for target in (cell, *targets)]
     # Steps are validated even if they do not run, because they determine which objects the other stages apply.
     steps = [by_name["steps"]] if experiment.steps else []
     distinct_stages = dict.fromkeys([*steps, *plan.stages])
@@ -82,6 +86,17 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
         checks.append(partial(stage.validate, setup))
     return checks
+
+
+def _check_locked_gates(cell: Cell, experiment: Experiment) -> None:
+    """Raise UsageError if the cell, or ``featureGates`` under ``[kubelet]``, changes a gate that is locked."""
+    check_not_locked(cell.gates, cell)
+    configured = experiment.kubelet.get("featureGates")
+    if not isinstance(configured, dict):
+        return
+    effective = configured | cell.select_gates("kubelet")
+    gates = [Gate(name=name, enabled=value) for name, value in effective.items() if isinstance(value, bool)]
+    check_not_locked(gates, cell)
 
 
 def _list_expressions(stage: str, lab: Lab) -> list[str]:

@@ -93,3 +93,8 @@ def test_raw_output_names_the_components_that_do_not_know_a_gate():
     texts = verify_gates(cells, gates, {"kubelet": "", "scheduler": report("Scheduling", 1)})
     assert texts["gates-scheduler.txt"] == report("Scheduling", 1)
     assert json.loads(texts["gates-unknown.json"]) == {"kubelet": ["Scheduling"]}
+
+
+def test_a_gate_that_was_locked_and_removed_gets_no_suggestion():
+    with pytest.raises(UsageError, match=r"no longer has the feature gate NodeSwap, which was locked; remove it$"):
+        check_gates_exist(cell("NodeSwap=true", version="v1.38.0"), lambda component: {"NodeSwaps"})

@@ -1,0 +1,44 @@
+"""The feature gates that releases have locked, for plans and for k3s, which have no binary to ask."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+from lab.core.model import Cell, Gate, UsageError
+from lab.core.version import Version
+
+LOCKED_GATES: Mapping[str, Mapping[str, bool]] = tomllib.loads(
+    (Path(__file__).parent / "locked_gates.toml").read_text()
+)
+"""By minor version, the gates that it locked and their values."""
+
+
+def find_locked_value(name: str, cell: Cell) -> bool | None:
+    """Return the value to which a release is known to lock a gate, or None.
+
+    A custom build may differ, and a gate can be locked at any time before the first release candidate.
+    """
+    if cell.is_custom_build:
+        return None
+    for since, values in LOCKED_GATES.items():
+        if name in values and Version.parse(cell.version) >= Version.parse(f"v1.{since}.0-rc.0"):
+            return values[name]
+    return None
+
+
+def check_not_locked(gates: Iterable[Gate], cell: Cell) -> None:
+    """Raise UsageError for a gate that the cell's release is known to lock to the other value."""
+    for gate in gates:
+        if find_locked_value(gate.name, cell) not in (None, gate.enabled):
+            raise UsageError(explain_lock(gate, cell.version))
+
+
+def explain_lock(gate: Gate, version: str) -> str:
+    """Return the error message for a gate that is locked to the other value."""
+    value = str(not gate.enabled).lower()
+    return (
+        f"{gate} is not possible on {version}: Kubernetes has locked this feature gate to {value}; "
+        "remove the gate, or use an earlier version"
+    )
