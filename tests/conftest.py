@@ -13,8 +13,8 @@ import platformdirs
 import psutil
 import pytest
 
+from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
-from lab.tools.why.computing import list_known_minors
 from tests import reaper
 from tests.engines import Engine, select_qemu
 from tests.waiting import Waiting
@@ -108,7 +108,7 @@ def pytest_terminal_summary(terminalreporter):
     result = yield
     skipped = [report for report in terminalreporter.stats.get("skipped", ()) if NO_BINARIES in str(report.longrepr)]
     if skipped:
-        versions = ",".join(f"1.{minor}" for minor in list_known_minors())
+        versions = ",".join(KNOWN["upstream"])
         terminalreporter.line(
             f"Tests on real nodes were SKIPPED ({len(skipped)}, listed above). Enable them with:", yellow=True
         )

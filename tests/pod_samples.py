@@ -76,3 +76,31 @@ def _sample_resources(random: Random, compute: dict[str, Any]) -> dict[str, Any]
         resources["requests"][name] = request
         resources["limits"][name] = limit
     return resources
+
+
+POD_LEVEL_CONSTRAINTS: dict[str, list[dict[str, Any]]] = {
+    "pod-level": [],
+    "pod-level-pages": [{"type": "Pod", "max": {"hugepages-2Mi": "4Mi"}}],
+}
+"""LimitRange items by namespace, for :func:`sample_pod_level_spec`."""
+
+
+def sample_pod_level_spec(random: Random) -> dict[str, Any]:
+    """Return a pod with pod-level resources, whose containers have limits of 0, below the pod's or above them."""
+    spec: dict[str, Any] = {}
+    for key, counts in (("containers", (1, 2)), ("initContainers", (0, 1, 1))):
+        spec[key] = []
+        for index in range(random.choice(counts)):
+            limits = {"cpu": random.choice([0, "250m", "250m", 1]), "memory": random.choice([0, "64Mi", "64Mi", "1Gi"])}
+            if key == "initContainers":
+                limits |= random.choice([{}, {"cpu": "1001m"}, {"memory": "2Gi"}])
+            if random.random() < 0.4:
+                limits["hugepages-2Mi"] = "2Mi"
+            resources = {"requests": {"cpu": 0, "memory": 0}, "limits": limits}
+            spec[key].append({"name": f"{key[0]}{index}", "image": "none", "resources": resources})
+    for container in spec["initContainers"]:
+        container["restartPolicy"] = random.choice([None, "Always"])
+    budget = {"cpu": 1, "memory": "1Gi"}
+    pages = {"hugepages-2Mi": random.choice(["4Mi", "8Mi"])}
+    spec["resources"] = random.choice([{"requests": budget}, {"limits": budget}, {"limits": budget | pages}])
+    return spec

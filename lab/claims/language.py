@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims import rounding
+from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values

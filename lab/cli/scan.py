@@ -13,6 +13,7 @@ from rich.text import Text
 from lab import __version__
 from lab.cli import accounting
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.rules.versions import explain_unchecked
 from lab.terminal import console
 from lab.terminal.console import JsonOption
 from lab.tools.common.exclusions import Exclusions
@@ -157,6 +158,8 @@ def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
     """Print on standard error what a document has no place for."""
     accounting.show_problems(report.problems, details=details)
     if output in ("sarif", "codequality"):
+        if caveat := explain_unchecked(report.minors):
+            console.warn(caveat)
         # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
         unlisted = report.unevaluated if output == "codequality" else []
         if text := accounting.format_last_line(unlisted, report.omissions):

@@ -16,13 +16,14 @@ from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.rules.formulas import format_legend
+from lab.rules.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
 from lab.tools.inputs.load import NO_PODS
 from lab.tools.why import table
-from lab.tools.why.computing import assume_node, list_known_minors, parse_minors
+from lab.tools.why.computing import assume_node, parse_minors
 from lab.tools.why.diagnosis import diagnose
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY
 from lab.tools.why.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
@@ -96,10 +97,10 @@ def why(
     else:
         exclusions = Exclusions(exclude or (), paths)
         selection = select_from_files(
-            paths, namespace, name, render=render, minors=minors or list_known_minors(), exclusions=exclusions
+            paths, namespace, name, render=render, minors=minors or CHECKED_MINORS, exclusions=exclusions
         )
         accounting.warn_about_unused_patterns(exclusions)
-    minors = minors or selection.minors or list_known_minors()
+    minors = minors or selection.minors or CHECKED_MINORS
     explainer = Explainer(minors, memory or selection.node_memory)
     report = None
     if selection.pod:
@@ -111,6 +112,8 @@ def why(
         accounting.show_problems(selection.walker.problems, details=details)
     else:
         has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
+    if caveat := explain_unchecked(minors):
+        console.warn(caveat)
     if has_errors or not all(problem.harmless for problem in selection.walker.problems):
         return EXIT_USAGE
     if not selection.records:
@@ -254,6 +257,7 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
     console.show_json_lines(
         {
             "node_memory": sizes.pop() if len(sizes) == 1 else default_size,
+            "unchecked_versions": list_unchecked(explainer.minors),
             "pods": map(encode_pod, selection.records),
             "unexplained": (encode_json(entry.as_json()) for entry in unexplained),
             **selection.walker.omissions.as_json(),

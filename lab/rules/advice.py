@@ -137,7 +137,7 @@ def _compute_pod_level_floor(pod: PodResources) -> dict[str, Fraction]:
     requests = aggregate(pod, "requests")
     floor = {}
     for name in COMPUTE:
-        limits = [container.limits.get(name, _ZERO) for container in pod.containers]
+        limits = [container.limits.get(name, _ZERO) for container in pod.all_containers]
         floor[name] = max([requests.get(name, _ZERO), *limits])
     return floor
 

@@ -35,6 +35,7 @@ class PodLevelDefaults(enum.Enum):
     DROPPED = "gate PodLevelResources off: the API server drops the field (dropDisabledPodLevelResources)"
     AT_DECODING = "defaulted while the pod is decoded, before admission: up to 1.36"
     AT_CREATE = "defaulted after admission: since 1.37, gate PodLevelResourcesFixDefaulting"
+    AT_CREATE_WITHOUT_ZEROS = "the same, but a container's CPU or memory limit of 0 counts as unset: since 1.38"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,6 +103,8 @@ def apply_defaults(
         pod = pod.with_containers(functools.partial(_merge_defaults, defaults))
     if pod.block and pod_level is PodLevelDefaults.AT_CREATE:
         pod = replace(pod, block=_default_at_create(pod))
+    elif pod.block and pod_level is PodLevelDefaults.AT_CREATE_WITHOUT_ZEROS:
+        pod = replace(pod, block=_default_at_create(pod.with_containers(_drop_zero_limits)))
     return pod
 
 
@@ -129,7 +132,7 @@ def parse_resource_list(resources: Mapping[str, Any], key: str) -> dict[str, Fra
 
 
 def is_pod_level_resource(name: str) -> bool:
-    """Return whether ``spec.resources`` supports the resource (``IsSupportedPodLevelResource``, 1.33 to 1.37)."""
+    """Return whether ``spec.resources`` supports the resource (``IsSupportedPodLevelResource``, 1.33 to 1.38)."""
     return name in COMPUTE or name.startswith(HUGE_PAGES)
 
 
@@ -158,6 +161,12 @@ def read_limit_range_defaults(limit_range: Mapping[str, Any]) -> Requirements:
 
 def _default_container_requests(container: Requirements) -> Requirements:
     return Requirements(requests={**container.limits, **container.requests}, limits=container.limits)
+
+
+def _drop_zero_limits(container: Requirements) -> Requirements:
+    """Follow ``omitPartiallySetCPUMemLimits`` (``k8s.io/component-helpers/resource``, 1.38)."""
+    limits = {name: limit for name, limit in container.limits.items() if limit or name not in COMPUTE}
+    return replace(container, limits=limits)
 
 
 def _merge_defaults(defaults: Requirements, container: Requirements) -> Requirements:

@@ -11,10 +11,12 @@ from lab.rules.defaults import (
     PodResources,
     Requirements,
     aggregate,
+    is_pod_level_resource,
     list_limit_range_items,
     parse_resource_list,
 )
 from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
+from lab.rules.qos import Behaviour
 
 
 class Constraint(NamedTuple):
@@ -40,13 +42,17 @@ def read_constraints(limit_ranges: Sequence[Mapping[str, Any]]) -> list[Constrai
 
 
 def find_violations(
-    spec: Mapping[str, Any], pod: PodResources, constraints: Sequence[Constraint], notation: Notation
+    spec: Mapping[str, Any],
+    pod: PodResources,
+    behaviour: Behaviour,
+    constraints: Sequence[Constraint],
+    notation: Notation,
 ) -> Iterator[str]:
     """Yield the constraints that a defaulted pod violates. Overhead does not count."""
     if not constraints:
         return
     containers = [(title, resources) for title, resources in iter_titled(spec, pod) if title != POD_LEVEL_BLOCK]
-    totals = Requirements(requests=_sum(pod, "requests"), limits=_sum(pod, "limits"))
+    totals = Requirements(requests=_sum(pod, "requests", behaviour), limits=_sum(pod, "limits", behaviour))
     subjects = {"Container": containers, "Pod": [("the pod", totals)]}
     for constraint in constraints:
         for title, resources in subjects[constraint.level]:
@@ -63,9 +69,14 @@ def describe_constraint(constraint: Constraint, notation: Notation) -> str:
     return f"LimitRange {constraint.limit_range} sets a {constraint.key} of {bound} per {constraint.level}"
 
 
-def _sum(pod: PodResources, kind: Literal["requests", "limits"]) -> dict[str, Fraction]:
+def _sum(pod: PodResources, kind: Literal["requests", "limits"], behaviour: Behaviour) -> dict[str, Fraction]:
+    """Follow ``podRequests`` and ``podLimits``. Pod-level huge pages count since 1.38."""
     pod_level = {} if pod.block is None else getattr(pod.block, kind)
-    return aggregate(pod, kind) | {name: pod_level[name] for name in COMPUTE if name in pod_level}
+    totals = aggregate(pod, kind)
+    for name, quantity in pod_level.items():
+        if name in COMPUTE or (behaviour is Behaviour.SINCE_1_38 and is_pod_level_resource(name)):
+            totals[name] = quantity
+    return totals
 
 
 def _check(constraint: Constraint, resources: Requirements, notation: Notation) -> str:

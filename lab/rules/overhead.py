@@ -24,11 +24,14 @@ def apply_overhead(spec: Object, runtime_classes: Sequence[Object]) -> Object:
     return {**spec, "overhead": require_mapping(runtime_class, "overhead").get("podFixed")}
 
 
-def find_overhead_errors(spec: Object, runtime_classes: Sequence[Object], *, is_template: bool) -> Iterator[str]:
+def find_overhead_errors(
+    spec: Object, runtime_classes: Sequence[Object], minor: int, *, is_template: bool
+) -> Iterator[str]:
     """Yield an error if the pod sets an ``overhead`` that does not come from its RuntimeClass."""
     written = parse_resource_list(spec, "overhead")
-    # A template loses an empty mapping when it is stored.
-    if spec.get("overhead") is None or (is_template and not written):
+    # A template loses an empty mapping when it is stored, and 1.38 ignores one.
+    ignores_empty = is_template or minor >= 38
+    if spec.get("overhead") is None or (ignores_empty and not written):
         return
     name = spec.get("runtimeClassName")
     if not name:

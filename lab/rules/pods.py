@@ -1,4 +1,4 @@
-"""Compute cgroup values and effective requests from defaulted resources, as kubelet v1.36.5 and v1.37.1 do."""
+"""Compute cgroup values and effective requests from defaulted resources, as the kubelets of 1.36 to 1.38 do."""
 
 from __future__ import annotations
 
@@ -41,12 +41,14 @@ def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_
     block = pod.filled_block
     if block is not None:
         limits |= {name: limit for name, limit in block.limits.items() if is_pod_level_resource(name)}
+    # This matters only for a pod that was posted with a class that is not its own.
+    trusts_class = qos == GUARANTEED and kubelet_minor < 38
     enforced = {}
     for name in COMPUTE:
         if not limits.get(name):
             continue
         has_pod_level_limit = block is not None and block.limits.get(name)
-        if qos == GUARANTEED or has_pod_level_limit or are_all_containers_limited(pod, name, kubelet_minor):
+        if trusts_class or has_pod_level_limit or are_all_containers_limited(pod, name, kubelet_minor):
             enforced[name] = limits[name] + overhead.get(name, _ZERO)
     return enforced
 

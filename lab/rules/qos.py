@@ -1,7 +1,7 @@
 """Compute the QoS class of a pod for each Kubernetes version and feature gate setting.
 
-Follows ``ComputePodQOS`` at v1.33.6, v1.34.4, v1.35.4, v1.36.3 and v1.37.2. Its two copies, for the API server
-(``pkg/apis/core/helper/qos``) and for the kubelet and quota (``pkg/apis/core/v1/helper/qos``), agree in each release.
+Follows ``ComputePodQOS`` at v1.33.6, v1.34.4, v1.35.4, v1.36.3, v1.37.2 and v1.38.0-rc.0. Its two copies, for the API
+server (``pkg/apis/core/helper/qos``) and for the kubelet and quota (``pkg/apis/core/v1/helper/qos``), agree in each.
 
 * The API server computes the class once, on creation (``PrepareForCreate``, ``pkg/registry/core/pod/strategy.go``). The
   kubelet and quota read the stored class (``GetPodQOS``).
@@ -26,7 +26,7 @@ FIX_GATE = "PodLevelResourcesFixKubeletQOSClass"
 DEFAULTING_GATE = "PodLevelResourcesFixDefaulting"
 CLASS_GATES = {POD_LEVEL_GATE: 32, FIX_GATE: 37}
 """The feature gates that affect the class of a stored pod, and the minor version that introduced each."""
-LAST_LISTED = 37
+LAST_LISTED = 38
 """The last minor version known to list these gates. If a later release omits one, its feature is assumed to be GA."""
 
 
@@ -38,6 +38,8 @@ class Behaviour(enum.Enum):
     FIXED = ("1.37+", PodLevelDefaults.AT_CREATE)
     FIX_OFF = ("1.37+ with the fix off", PodLevelDefaults.AT_CREATE)
     FIXED_EARLY_DEFAULTS = ("1.37+ with the defaulting fix off", PodLevelDefaults.AT_DECODING)
+    SINCE_1_38 = ("1.38+", PodLevelDefaults.AT_CREATE_WITHOUT_ZEROS)
+    """It classifies as FIXED does, but has other defaults and rejects more pods."""
 
     def __init__(self, label: str, defaults: PodLevelDefaults) -> None:
         self.label = label
@@ -48,7 +50,7 @@ def select_behaviour(minor: int, gates: Mapping[str, bool]) -> Behaviour:
     """Return the behaviour of 1.``minor`` with these feature gate overrides (``pkg/features/kube_features.go``).
 
     POD_LEVEL_GATE is alpha in 1.32 and enabled by default since 1.34; the alpha differs only for huge pages and is
-    treated as 1.34. FIX_GATE and DEFAULTING_GATE were added in 1.37, enabled by default.
+    treated as 1.34. FIX_GATE and DEFAULTING_GATE were added in 1.37, enabled by default. 1.38 locks all three.
     """
     if minor < 32 or not gates.get(POD_LEVEL_GATE, minor >= 34):
         return Behaviour.BEFORE_1_34
@@ -56,14 +58,19 @@ def select_behaviour(minor: int, gates: Mapping[str, bool]) -> Behaviour:
         return Behaviour.EMPTY_BLOCK_SHADOWS
     has_class_fix = gates.get(FIX_GATE, True)
     has_defaulting_fix = gates.get(DEFAULTING_GATE, True)
+    if has_class_fix and has_defaulting_fix:
+        return Behaviour.FIXED if minor == 37 else Behaviour.SINCE_1_38
     if has_class_fix:
-        return Behaviour.FIXED if has_defaulting_fix else Behaviour.FIXED_EARLY_DEFAULTS
+        return Behaviour.FIXED_EARLY_DEFAULTS
     return Behaviour.FIX_OFF if has_defaulting_fix else Behaviour.EMPTY_BLOCK_SHADOWS
 
 
 def select_stored_behaviour(minor: int, pod_level_resources: bool, fix_gate: bool) -> Behaviour:
-    """Return the behaviour for stored pods. They are already defaulted, so 1.37 without the fix equals 1.34-1.36."""
-    behaviour = select_behaviour(minor, {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
+    """Return the behaviour for stored pods.
+
+    They are already defaulted and validated, so 1.37 without the fix equals 1.34-1.36, and 1.38 equals 1.37.
+    """
+    behaviour = select_behaviour(min(minor, 37), {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
     return Behaviour.EMPTY_BLOCK_SHADOWS if behaviour is Behaviour.FIX_OFF else behaviour
 
 

@@ -80,7 +80,7 @@ def explain_class(
         """Return the class after the changes, or the current class if the API server would reject them."""
         changed = apply_changes(spec, changes)
         defaulted = apply_defaults(changed, behaviour.defaults, limit_ranges)
-        is_rejected = any(find_resource_errors(changed, defaulted, limit_ranges))
+        is_rejected = any(find_resource_errors(changed, defaulted, behaviour, limit_ranges))
         return qos if is_rejected else classify_defaulted(defaulted, behaviour)
 
     constraints = read_constraints(limit_ranges)

@@ -13,6 +13,7 @@ from lab.core.model import ParseError
 from lab.rules.defaults import COMPUTE, HUGE_PAGES, PodResources, Requirements, aggregate, is_pod_level_resource
 from lab.rules.limit_ranges import find_violations, read_constraints
 from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, iter_titled, iter_written
+from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_quantity
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -142,7 +143,7 @@ def _correct_spelling(field: str) -> str:
 
 
 def find_resource_errors(
-    spec: Mapping[str, Any], pod: PodResources, limit_ranges: Sequence[Mapping[str, Any]] = ()
+    spec: Mapping[str, Any], pod: PodResources, behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()
 ) -> Iterator[str]:
     """Yield the errors in ``pod``, the defaulted resources of ``spec``, including violated LimitRanges."""
     notation = Notation(spec, limit_ranges)
@@ -150,7 +151,8 @@ def find_resource_errors(
         yield from (f"{title}: {problem}" for problem in _check_requirements(resources, notation))
     if pod.block is not None:
         yield from _check_pod_level(spec, pod, pod.block, notation)
-    yield from find_violations(spec, pod, read_constraints(limit_ranges), notation)
+        yield from _check_container_limits(spec, pod, pod.block, behaviour, notation)
+    yield from find_violations(spec, pod, behaviour, read_constraints(limit_ranges), notation)
 
 
 def find_version_errors(spec: Mapping[str, Any], minor: int) -> Iterator[str]:
@@ -239,9 +241,19 @@ def _check_pod_level(
         if name in block.requests and total > block.requests[name]:
             request = f"{format_resource(name)} request of {notation.format(name, block.requests[name])}"
             yield f"{POD_LEVEL_BLOCK}: the {request} is below the {notation.format(name, total)} of the containers"
-    for entry, resources in zip(spec["containers"], pod.containers, strict=True):
-        for name, limit in resources.limits.items():
-            if name in block.limits and limit > block.limits[name]:
-                subject = f"container `{entry.get('name')}`: the {format_resource(name)} limit"
-                maximum = notation.format(name, block.limits[name])
-                yield f"{subject} of {notation.format(name, limit)} is above the pod's {maximum}"
+
+
+def _check_container_limits(
+    spec: Mapping[str, Any], pod: PodResources, block: Requirements, behaviour: Behaviour, notation: Notation
+) -> Iterator[str]:
+    """Yield the limits that exceed the pod's. Those of init containers and sidecars count since 1.38."""
+    checked = {"containers": pod.containers}
+    if behaviour is Behaviour.SINCE_1_38:
+        checked["initContainers"] = pod.init_containers
+    for key, containers in checked.items():
+        for entry, resources in zip(spec.get(key) or (), containers, strict=True):
+            for name, limit in resources.limits.items():
+                if name in block.limits and limit > block.limits[name]:
+                    subject = f"{_LISTS[key]} `{entry.get('name')}`: the {format_resource(name)} limit"
+                    maximum = notation.format(name, block.limits[name])
+                    yield f"{subject} of {notation.format(name, limit)} is above the pod's {maximum}"

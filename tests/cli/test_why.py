@@ -113,6 +113,11 @@ def test_advice_stays_within_the_maximum_per_pod(run):
     assert (change["path"], change["resources"]["limits"]["memory"]) == ("spec.resources", "1Gi")
 
 
+def test_an_empty_overhead_is_accepted_since_1_38(run):
+    [result] = run(pod({}, overhead={}), command="why --json --versions 1.37,1.38")
+    assert [answer.get("class") for answer in result["answers"]] == [None, "BestEffort"]
+
+
 def test_versions_before_pod_level_resources(run):
     proxy = {"name": "proxy", "restartPolicy": "Always", "resources": {"requests": {"memory": "32Mi"}}}
     objects = pod({"requests": {"memory": "512Mi"}}, initContainers=[proxy]), pod({}, resources={"limits": {"cpu": 1}})

@@ -34,11 +34,12 @@ from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
 from lab.rules.validation import find_resource_errors, find_validation_errors
+from lab.rules.versions import CHECKED_MINORS
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
 from tests.manifest_helper import parse_workloads
-from tests.pod_samples import CONSTRAINTS, RUNTIME_CLASSES, sample_spec
+from tests.pod_samples import CONSTRAINTS, POD_LEVEL_CONSTRAINTS, RUNTIME_CLASSES, sample_pod_level_spec, sample_spec
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 
 SHARE = 200
@@ -52,6 +53,7 @@ CELLS = (
     ("v1.35.12",),
     ("v1.36.5",),
     ("v1.37.1",),
+    ("v1.38.0-rc.0",),
     ("v1.37.1", f"{qos.FIX_GATE}=false"),
     ("v1.37.1", f"{qos.DEFAULTING_GATE}=false"),
     ("v1.36.5", f"{qos.POD_LEVEL_GATE}=false"),
@@ -195,7 +197,7 @@ def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) 
     status, answer = server.dry_run(drawn.ranges, pod)
     quota_status, quota_answer = server.dry_run(f"{drawn.ranges}-quota", pod)
     defaulted = apply_defaults(drawn.spec, server.behaviour.defaults, limit_ranges)
-    refused = list(find_resource_errors(drawn.spec, defaulted, limit_ranges))
+    refused = list(find_resource_errors(drawn.spec, defaulted, server.behaviour, limit_ranges))
     if status != 201:
         assert status in (403, 422), answer
         assert quota_status == status, quota_answer
@@ -276,6 +278,48 @@ def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_acc
     assert counts["advice"] > counts["Burstable"] * 0.8
 
 
+def test_pod_level_limits_are_defaulted_and_validated_as_computed(server):
+    for namespace, items in POD_LEVEL_CONSTRAINTS.items():
+        server.make_namespace(namespace)
+        if items:
+            server.make(f"/api/v1/namespaces/{namespace}/limitranges", limit_range(items))
+    minor = server.cell.minor
+    changes = Counter()
+
+    def ask(namespace, spec):
+        status, response = server.dry_run(namespace, manifest(spec))
+        return response["status"]["qosClass"] if status == 201 else "rejected"
+
+    def name_result(answer):
+        return "rejected" if answer.refused else answer.reason.qos
+
+    for seed in range(server.pods):
+        random = Random(seed)
+        namespace = random.choice(list(POD_LEVEL_CONSTRAINTS))
+        spec = sample_pod_level_spec(random)
+        items = [{**manifest({}), "spec": spec}, limit_range(POD_LEVEL_CONSTRAINTS[namespace])]
+        [workload] = parse_workloads(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), "pod.json")
+        answer = explain(workload, minor, server.behaviour, assume_node(minor, DEFAULT_NODE_MEMORY))
+        actual = ask(namespace, spec)
+        assert actual == name_result(answer), (namespace, spec)
+        if not answer.refused and answer.reason.changes:
+            assert ask(namespace, apply_changes(spec, answer.reason.changes)) == answer.reason.higher, spec
+        if actual == name_result(explain(workload, 37, qos.Behaviour.FIXED, None)):
+            continue
+        if answer.refused:
+            changes["LimitRange" if "LimitRange" in answer.refused[0] else "init container"] += 1
+        else:
+            changes[actual] += 1
+
+    print(server.cell.label, "differs from 1.37:", dict(changes))
+    if server.behaviour is qos.Behaviour.SINCE_1_38:
+        assert set(changes) >= {"init container", "LimitRange", "Burstable"}
+
+
+def test_the_checked_versions_are_those_that_are_compared():
+    assert {Cell(distro="upstream", version=version).minor for version, *_ in CELLS} == set(CHECKED_MINORS)
+
+
 def by_hand(label: str) -> dict[str, str]:
     """Return the hand-computed classes of a behaviour by shape, or nothing if there are none."""
     columns = [behaviour.label for behaviour in pod_shapes.BEHAVIOURS]
@@ -313,7 +357,7 @@ def test_every_documented_shape_has_the_class_of_its_column(server):
             assert shape.name.startswith(MAY_BE_REFUSED), f"{shape.name}: {answer}"
             continue
         classes[shape.name] = answer["status"]["qosClass"]
-        # One behaviour has no column, so the classifier supplies its expected classes.
+        # Two behaviours have no column, so the classifier supplies their expected classes.
         by_classifier = qos.classify(shape.spec, server.behaviour, shape.limit_ranges)
         expected[shape.name] = column[shape.name] if column else by_classifier
     assert classes == expected

@@ -93,7 +93,8 @@ def test_behaviour_for_pods_that_were_read_back(minor, pod_level, fix, behaviour
         (37, {DEFAULTING_GATE: False}, EARLY),
         (37, {FIX_GATE: False, DEFAULTING_GATE: False}, SHADOWS),
         (37, {POD_LEVEL_GATE: False, FIX_GATE: True}, BEFORE),
-        (40, {}, FIXED),
+        (38, {}, Behaviour.SINCE_1_38),
+        (40, {}, Behaviour.SINCE_1_38),
     ],
 )
 def test_behaviour_by_version_and_gates(minor, gates, behaviour):

@@ -16,7 +16,7 @@ from lab.rules.quantities import parse_quantity
 from tests.pod_strategies import EMPTY_BLOCKS, LIMIT_RANGES, NO_BLOCK, SHAPES, format_quantity, limit_range, pods
 
 CLASSES = {"BestEffort", "Burstable", "Guaranteed"}
-LENIENT = (Behaviour.BEFORE_1_34, Behaviour.FIXED, Behaviour.FIXED_EARLY_DEFAULTS)
+LENIENT = (Behaviour.BEFORE_1_34, Behaviour.FIXED, Behaviour.FIXED_EARLY_DEFAULTS, Behaviour.SINCE_1_38)
 """Behaviours to which an empty block is no block."""
 
 

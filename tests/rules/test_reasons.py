@@ -69,7 +69,7 @@ def test_the_advice_for_a_valid_pod_raises_its_class(drawn):
         assert explanation.qos == classify(drawn.spec, behaviour, ranges)
         assert explanation.because
         pod = apply_defaults(drawn.spec, behaviour.defaults, ranges)
-        if explanation.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
+        if explanation.higher and not any(find_resource_errors(drawn.spec, pod, behaviour, ranges)):
             after = classify(apply_changes(drawn.spec, explanation.changes), behaviour, ranges)
             assert after == explanation.higher, explanation
             assert CLASSES.index(after) > CLASSES.index(explanation.qos), explanation

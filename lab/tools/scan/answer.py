@@ -12,11 +12,11 @@ from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem, format_argument
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.qos import select_behaviour
+from lab.rules.versions import LAST_CHECKED, explain_unchecked, list_unchecked
 from lab.tools.common.unevaluated import Omissions, Unevaluated, format_count
 from lab.tools.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, SourceLine
-from lab.tools.scan.facts import EMPTY_BLOCK
+from lab.tools.scan.facts import EMPTY_BLOCK, select_column
 from lab.tools.scan.producers import RUNNER
 
 Line = tuple[str, str]
@@ -161,6 +161,11 @@ class Report:
         return unused
 
     @property
+    def minors(self) -> list[int]:
+        """The evaluated version, if it is known."""
+        return [] if self.minor is None else [self.minor]
+
+    @property
     def hits(self) -> list[ScanDiagnosis]:
         """The diagnoses that are affected or possibly affected."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.affected is not False]
@@ -204,7 +209,13 @@ class Report:
         return f"{text} {format_count(self.unevaluated)}"
 
     def summarize(self) -> Line:
-        """Return the first sentence of the headline, and its style."""
+        """Return the answer, qualified if the version is newer than the rules, and its style."""
+        text, style = self._summarize_findings()
+        if caveat := explain_unchecked(self.minors):
+            return f"{text} Note that {caveat}.", "possible" if style == "fine" else style
+        return text, style
+
+    def _summarize_findings(self) -> Line:
         affected = [diagnosis for diagnosis in self.hits if diagnosis.affected]
         running = [diagnosis for diagnosis in affected if diagnosis.stored_wrong]
         if running:
@@ -239,15 +250,18 @@ class Report:
         if self.warnings:
             share = self._format_share(self.warnings)
             return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
+        good_news = "Not affected"
+        if list_unchecked(self.minors):
+            good_news += f" by the rules of 1.{LAST_CHECKED}"
         if self.unevaluated and counts:
-            return f"Not affected in what was evaluated: {text}.", "possible"
+            return f"{good_news} in what was evaluated: {text}.", "possible"
         if self.unevaluated:
             return f"Cannot tell: {text}.", "possible"
         if not self.objects:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
             return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
-        return f"Not affected: {text}.", "possible" if self.unused_values else "fine"
+        return f"{good_news}: {text}.", "possible" if self.unused_values else "fine"
 
     def _describe_upgrade(self) -> str:
         later = self.later_hits
@@ -288,6 +302,7 @@ class Report:
         return {
             "answer": self.format_headline(),
             "cluster_version": None if self.minor is None else f"1.{self.minor}",
+            "unchecked_versions": list_unchecked(self.minors),
             "objects": self.objects,
             "pods": self.pods,
             "pod_specs": self.specs,
@@ -310,7 +325,7 @@ class Report:
         producer = diagnosis.producer
         today = None
         if self.minor is not None:
-            behaviour = select_behaviour(self.minor, {})
+            behaviour = select_column(self.minor)
             today = diagnosis.classes.get(behaviour.label)
         return diagnosis.as_json() | {
             "affected": {True: "yes", False: "no", None: "possible"}[diagnosis.affected],

@@ -19,6 +19,7 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import select_defaulting
 from lab.rules.qos import Behaviour
 from lab.rules.validation import is_windows
+from lab.rules.versions import LAST_CHECKED
 from lab.tools.inputs.scope import cite
 from lab.tools.scan import advice
 from lab.tools.scan.cure import POLICY
@@ -176,7 +177,7 @@ def adjust_to_cluster(base: ScanDiagnosis, minor: int | None, *, cured: bool = F
     if cured and not base.classes:
         note = CURED
     elif minor is not None and minor > 36:
-        note = f"Kubernetes 1.{minor} is not affected; 1.34 to 1.36 are"
+        note = f"Kubernetes {_name_checked_version(minor)} is not affected; 1.34 to 1.36 are"
     else:
         return base
     return replace(base, affected=False, note=note, effects=(), fixes=(), no_help=())
@@ -249,6 +250,11 @@ def _find_template(item: Item) -> str:
     return name
 
 
+def _name_checked_version(minor: int | None) -> str:
+    """Return the version that a note can speak for: the cluster's, unless it is newer than the rules."""
+    return "" if minor is None else f"1.{min(minor, LAST_CHECKED)}"
+
+
 def _write_note(workload: Workload, facts: Facts) -> str:
     if facts.rejected:
         names = ", ".join(map(printable, facts.rejected))
@@ -267,7 +273,7 @@ def _write_note(workload: Workload, facts: Facts) -> str:
         computed=facts.computed,
         stored=facts.stored,
         right=facts.right,
-        version=f"1.{facts.minor}",
+        version=_name_checked_version(facts.minor),
     )
 
 

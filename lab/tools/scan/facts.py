@@ -85,7 +85,7 @@ class Facts:
 
     @property
     def right(self) -> str:
-        """The class on 1.37."""
+        """The class on 1.37, or on the cluster's version if that is newer."""
         return self.classes[Behaviour.FIXED.label]
 
     @property
@@ -93,7 +93,7 @@ class Facts:
         """Whether the cluster's version is outside 1.34-1.36 and assigns the right class."""
         if self.minor is None:
             return False
-        today = select_behaviour(self.minor, {})
+        today = select_column(self.minor)
         if today is Behaviour.EMPTY_BLOCK_SHADOWS:
             return False
         return self.classes[today.label] == self.right
@@ -136,6 +136,11 @@ class Facts:
         return NO_EFFECT if self.created == self.right else COMPLETED_BLOCK
 
 
+def select_column(minor: int) -> Behaviour:
+    """Return the one of VERSIONS whose label has the class of a version."""
+    return select_behaviour(min(minor, 37), {})
+
+
 def gather_facts(
     workload: Workload, owners: tuple[str, ...] | None, *, minor: int | None, live: bool, cured: bool
 ) -> Facts | None:
@@ -154,6 +159,8 @@ def gather_facts(
     if block is None and _classify_without_block(workload.spec, limit_ranges) == status:
         return None
     classes = {behaviour.label: classify(workload.spec, behaviour, limit_ranges) for behaviour in VERSIONS}
+    if minor is not None and minor > 37:
+        classes[Behaviour.FIXED.label] = classify(workload.spec, select_behaviour(minor, {}), limit_ranges)
     computed = classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
     if posted:
         # Stored unchecked up to 1.36: see lab.rules.qos.
@@ -218,7 +225,7 @@ def _classify_without_block(spec: Mapping[str, Any], limit_ranges: Sequence[Obje
 
 
 def _find_rejected(block: Mapping[str, Any] | None) -> tuple[str, ...]:
-    """Return the names that ``validatePodResources`` rejects on 1.34-1.37, which include an empty ``claims``."""
+    """Return the names that ``validatePodResources`` rejects since 1.34, which include an empty ``claims``."""
     if block is None:
         return ()
     names = []

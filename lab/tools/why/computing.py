@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from fractions import Fraction
 from functools import cache, partial
 from itertools import groupby
-from pathlib import Path
 from typing import Any
 
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
 from lab.manifest.read import format_path
 from lab.manifest.workloads import Object, Workload, drop_nulls
-from lab.rules.cgroups import LOG_QUADRATIC
+from lab.rules.cgroups import GUARANTEED, LOG_QUADRATIC
 from lab.rules.defaults import (
+    COMPUTE,
     PodLevelDefaults,
     PodResources,
     aggregate,
@@ -38,10 +37,11 @@ from lab.rules.mistakes import (
 )
 from lab.rules.notation import Notation, format_quantity, get_name
 from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
-from lab.rules.pods import compute_pod_request
+from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.reasons import CLASSES, Clause, Reason, explain_class
 from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
+from lab.rules.versions import LAST_CHECKED
 from lab.rules.volumes import find_oversized_volumes
 from lab.tools.inputs.quantities import (
     fill_placeholders,
@@ -53,16 +53,9 @@ from lab.tools.inputs.scope import cite
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
 from lab.tools.why.running import apply_status, classify_recreated, read_resize_state
 
-RELEASES_FILE = Path(__file__).parents[2] / "kubernetes" / "releases.toml"
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001
 """Stands for a placeholder, which must not equal a written quantity by accident."""
-
-
-def list_known_minors() -> tuple[int, ...]:
-    """Return the minor versions of the pinned releases."""
-    releases = tomllib.loads(RELEASES_FILE.read_text(encoding="utf-8"))
-    return parse_minors(",".join(releases["upstream"]))
 
 
 def parse_minors(text: str) -> tuple[int, ...]:
@@ -183,16 +176,18 @@ def _explain_kubelets(
 ) -> list[VersionAnswer]:
     """Compute the cgroup settings of a stored pod for each version of the kubelet."""
     compute = partial(_build_answer, spec, pod, reason)
-    if not _is_same_on_all_kubelets(pod):
+    if not _is_same_on_all_kubelets(pod, reason.qos):
         return _merge_versions(minors, memory_bytes, spec, compute)
     newest = minors[-1]
     answer = compute(newest, assume_node(newest, memory_bytes))
     return [replace(answer, minors=tuple(minors))]
 
 
-def _is_same_on_all_kubelets(pod: PodResources) -> bool:
-    """Return whether a pod has neither sidecars nor pod-level resources, in which the kubelet's versions differ."""
-    return pod.block is None and not pod.sidecars
+def _is_same_on_all_kubelets(pod: PodResources, qos: str) -> bool:
+    """Return whether a pod has nothing in which kubelets differ: sidecars, pod-level resources or a posted class."""
+    if pod.block is not None or pod.sidecars:
+        return False
+    return qos != GUARANTEED or all(are_all_containers_limited(pod, name, LAST_CHECKED) for name in COMPUTE)
 
 
 def _hide_quantities(answer: VersionAnswer, workload: Workload) -> VersionAnswer:
@@ -279,8 +274,8 @@ def explain(
     refused = (
         *find_validation_errors(spec),
         *find_version_errors(spec, minor),
-        *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
-        *find_resource_errors(spec, pod, limit_ranges),
+        *find_overhead_errors(workload.spec, runtime_classes, minor, is_template=not workload.is_pod),
+        *find_resource_errors(spec, pod, behaviour, limit_ranges),
     )
     if node is None:
         return VersionAnswer(minors=(minor,), reason=reason, refused=refused)

@@ -53,7 +53,9 @@ def classify_recreated(workload: Workload, minors: Sequence[int]) -> dict[str, l
     classes: dict[str, list[int]] = {}
     for behaviour, group in by_behaviour.items():
         pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
-        is_rejected = limit_ranges and any(find_resource_errors(spec, pod, limit_ranges))
+        # The pod was valid when it was created, but its LimitRanges or the version may be newer.
+        may_be_rejected = limit_ranges or (pod.block and behaviour is Behaviour.SINCE_1_38)
+        is_rejected = may_be_rejected and any(find_resource_errors(spec, pod, behaviour, limit_ranges))
         qos = REJECTED_STATE if is_rejected else classify_defaulted(pod, behaviour)
         if qos != workload.status["qosClass"]:
             classes.setdefault(qos, []).extend(group)

@@ -212,7 +212,7 @@ def _list_keys(runner: Runner) -> list[str]:
 
 def _describe_rejection(pod: JobPod, ranges: Sequence[Object]) -> str:
     defaulted = apply_defaults(pod.spec, _BUG.defaults, ranges)
-    errors = find_resource_errors(pod.spec, defaulted, ranges)
+    errors = find_resource_errors(pod.spec, defaulted, _BUG, ranges)
     return "" if pod.container_unknowns else printable("; ".join(errors))
 
 

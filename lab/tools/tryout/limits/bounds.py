@@ -12,6 +12,7 @@ from lab.rules.defaults import read_pod
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.limit_ranges import describe_constraint, find_violations, read_constraints
 from lab.rules.notation import Notation
+from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.tools.tryout.limits.choice import NO_LIMIT
 from lab.tools.tryout.limits.resources import Limits, apply_changes, list_changes
@@ -112,7 +113,8 @@ def find_violation(bounds: Bounds, first: Round, limits: Limits, pod: str) -> Ob
         spec.get("resources", {}).get("limits", {}).pop("memory", None)
     notation = Notation(spec, limit_ranges)
     for constraint in read_constraints(limit_ranges):
-        if constraint.resource == "memory" and any(find_violations(spec, read_pod(spec), [constraint], notation)):
+        violations = find_violations(spec, read_pod(spec), Behaviour.FIXED, [constraint], notation)
+        if constraint.resource == "memory" and any(violations):
             is_ratio = constraint.key == "maxLimitRequestRatio"
             remedy = "raise the memory request" if is_ratio else "change that LimitRange"
             return Obstacle(describe_constraint(constraint, notation), remedy)
