@@ -45,6 +45,7 @@ def machine(monkeypatch):
     monkeypatch.setattr(upstream, "Api", lambda url, folder: FakeApi(machine, url))
     monkeypatch.setattr(upstream, "find_free_ports", lambda count: [next(ports) for _ in range(count)])
     monkeypatch.setattr(upstream, "read_known_gates", lambda binary: {"MemoryQoS"})
+    monkeypatch.setattr(upstream, "accepts_unlisted_gate", lambda binary, gate, version: False)
     return machine
 
 

@@ -10,7 +10,7 @@ import pytest
 from lab.core.model import ParseError
 from lab.rules.defaults import PodLevelDefaults, Requirements, apply_defaults, read_limit_range_defaults, read_pod
 
-DROPPED, AT_DECODING, AT_CREATE = PodLevelDefaults
+DROPPED, AT_DECODING, AT_CREATE, _ = PodLevelDefaults
 EARLY_AND_LATE = [AT_DECODING, AT_CREATE]
 GI = 2**30
 
