@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 
 from lab.core.model import Cell, Gate, ResultsError, UsageError
-from lab.experiment import Experiment, isolation, upgrade_path
+from lab.experiment import Experiment, isolation
 from lab.experiment.images import list_sources
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.locked_gates import check_not_locked
@@ -75,9 +75,13 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     has_steps = any(stage.name == "steps" for stage in plan.stages)
     if has_steps and (commands := experiment.list_node_commands()):
         checks.append(partial(lab.provider.check_commands_allowed, commands))
+    planned_steps = experiment.steps if has_steps else ()
     for cell in plan.cells:
-        targets = upgrade_path.list_targets(experiment, cell) if has_steps else []
-        checks += [partial(_check_locked_gates, target, experiment) for target in (cell, *targets)]
+        checks.append(partial(check_not_locked, cell.gates, cell))
+        checks.append(partial(_check_locked_gates, cell, "kubelet", experiment))
+        for step in planned_steps:
+            for component, change in (step.upgrade or {}).items():
+                checks.append(partial(_check_locked_gates, cell.with_change(change), component, experiment))
     # Steps are validated even if they do not run, because they determine which objects the other stages apply.
     steps = [by_name["steps"]] if experiment.steps else []
     distinct_stages = dict.fromkeys([*steps, *plan.stages])
@@ -88,13 +92,10 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     return checks
 
 
-def _check_locked_gates(cell: Cell, experiment: Experiment) -> None:
-    """Raise UsageError if the cell, or ``featureGates`` under ``[kubelet]``, changes a gate that is locked."""
-    check_not_locked(cell.gates, cell)
-    configured = experiment.kubelet.get("featureGates")
-    if not isinstance(configured, dict):
-        return
-    effective = configured | cell.select_gates("kubelet")
+def _check_locked_gates(cell: Cell, component: str, experiment: Experiment) -> None:
+    """Raise UsageError if a component would get a locked gate with the other value, also from ``[kubelet]``."""
+    configured = experiment.kubelet.get("featureGates") if component == "kubelet" else None
+    effective = (configured if isinstance(configured, dict) else {}) | cell.select_gates(component)
     gates = [Gate(name=name, enabled=value) for name, value in effective.items() if isinstance(value, bool)]
     check_not_locked(gates, cell)
 

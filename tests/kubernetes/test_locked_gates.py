@@ -60,6 +60,17 @@ def test_a_locked_gate_in_the_kubelet_configuration_is_refused(plan, tmp_path):
     assert LOCKED in error
 
 
+@pytest.mark.parametrize(("component", "is_refused"), [("apiserver", False), ("kubelet", True)])
+def test_a_gate_of_the_kubelet_concerns_only_its_own_upgrade(plan, tmp_path, component, is_refused):
+    folder = tmp_path / "experiment"
+    assert main(["new", str(folder)]) == 0
+    with (folder / "manifests" / "cases.toml").open("a") as file:
+        file.write(f'\n[[steps]]\nname = "upgrade"\nupgrade = {{ {component} = "v1.38.0" }}\n')
+        file.write(f"\n[kubelet.featureGates]\n{FIX_GATE} = false\n")
+    code, error = plan("--versions v1.37.1 --quick", folder)
+    assert (code, LOCKED in error) == (2 if is_refused else 0, is_refused)
+
+
 @pytest.mark.parametrize(
     ("version", "value"),
     [("v1.38.0", "true"), ("v1.37.9", "false"), ("v1.38.0-alpha.1", "false"), ("v1.38.0+0123abcd", "false")],
