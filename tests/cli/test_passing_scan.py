@@ -125,3 +125,15 @@ def test_a_row_of_the_table_takes_at_most_two_lines(narrow):
     rows = lines[lines.index(next(line for line in lines if "web-0" in line)) : lines.index("")]
     assert len(rows) == 8
     assert rows[1].endswith("/gateway/0.yaml:1")
+
+
+def test_a_pod_that_the_version_rejects_is_no_good_news():
+    spec = "resources: {limits: {memory: 256Mi}}, containers: [{name: a, image: a}]"
+    init = "initContainers: [{name: i, image: a, resources: {requests: {memory: 1Mi}, limits: {memory: 512Mi}}}]"
+    write({"pod.yaml": f"apiVersion: v1\nkind: Pod\nmetadata: {{name: a}}\nspec: {{{spec}, {init}}}\n"})
+
+    assert run("scan . --cluster-version 1.37")[1].startswith("Not affected")
+    code, output = run("scan . --cluster-version 1.38")
+    assert code == 0
+    assert output.startswith("WARNING")
+    assert "an API server 1.38 rejects it" in " ".join(output.split())

@@ -249,7 +249,9 @@ class Report:
             return self._describe_upgrade(), "possible"
         if self.warnings:
             share = self._format_share(self.warnings)
-            return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
+            if all(diagnosis.reason == RUNNER_CONFIG for diagnosis in self.warnings):
+                return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
+            return f"WARNING: no pod gets the wrong class, but some are rejected ({share}).", "possible"
         good_news = "Not affected"
         if list_unchecked(self.minors):
             good_news += f" by the rules of 1.{LAST_CHECKED}"

@@ -16,9 +16,9 @@ from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
 from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.defaults import select_defaulting
-from lab.rules.qos import Behaviour
-from lab.rules.validation import is_windows
+from lab.rules.defaults import apply_defaults, select_defaulting
+from lab.rules.qos import Behaviour, select_behaviour
+from lab.rules.validation import find_resource_errors, is_windows
 from lab.rules.versions import LAST_CHECKED
 from lab.tools.inputs.scope import cite
 from lab.tools.scan import advice
@@ -206,13 +206,24 @@ def diagnose(
         return None
     result = _build_diagnosis(workload, facts, affected)
     if affected is False and not result.after_upgrade:
-        return result
+        return replace(result, warning=_describe_rejection(workload, facts))
     return replace(
         result,
         effects=_find_effects(workload, facts),
         fixes=advice.list_fixes(facts),
         no_help=advice.list_non_fixes(facts),
     )
+
+
+def _describe_rejection(workload: Workload, facts: Facts) -> str:
+    """Return what the cluster's API server objects to in the resources of a new pod with a block."""
+    if facts.minor is None or facts.minor < 34 or facts.stored or facts.partial:
+        return ""
+    behaviour = select_behaviour(facts.minor, {})
+    ranges = workload.get_context("LimitRange")
+    pod = apply_defaults(workload.spec, behaviour.defaults, ranges)
+    errors = "; ".join(find_resource_errors(workload.spec, pod, behaviour, ranges))
+    return printable(f"an API server 1.{facts.minor} rejects it: {errors}") if errors else ""
 
 
 def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) -> ScanDiagnosis:
