@@ -78,6 +78,18 @@ def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment,
     assert runs.folders == [".", "experiments/other", "."]
 
 
+def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment, node, runs, capfd, monkeypatch):
+    add_experiment(experiment, "other")
+    add_experiment(experiment, "third")
+    runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
+    collect = running.Runner._collect_finished
+    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.folders) > 1 and collect(self))
+
+    assert check([NEW]) == EXIT_OK
+    assert runs.folders == [".", "experiments/other", "experiments/third", "."]
+    assert "`lab run` exited with 5, and then alone with 0" in read_closing(capfd)
+
+
 def test_an_unknown_verdict_is_no_pass(node, runs, capfd):
     del node.texts["pods.json"]
 
@@ -95,18 +107,20 @@ def test_the_reference_is_measured_again(runs):
 
 
 @pytest.mark.parametrize(
-    ("claim", "reason"),
+    ("claim", "reason", "code"),
     [
-        (CLAIM.replace('"True"', "minor <= 36"), "none of its claims applies to this version"),
-        (CLAIM.replace("stage: class", "stage: steps"), "it needs an upgrade path"),
-        (CLAIM.replace("emp-burstable", "absent"), "absent"),
+        (CLAIM.replace('"True"', "minor <= 36"), "none of its claims applies to this version", EXIT_OK),
+        (CLAIM.replace("stage: class", "stage: steps"), "it needs an upgrade path", EXIT_OK),
+        (CLAIM.replace("emp-burstable", "absent"), "absent", EXIT_USAGE),
     ],
 )
-def test_an_experiment_that_cannot_run_is_listed_with_the_reason(experiment, runs, capfd, claim, reason):
+def test_an_experiment_that_cannot_run_is_listed_with_the_reason(experiment, runs, capfd, claim, reason, code):
     add_experiment(experiment, "other", claim)
 
-    assert check([NEW]) == EXIT_OK
-    assert reason in read_closing(capfd).partition(f"Not run: - other on {NEW}: ")[2]
+    assert check([NEW]) == code
+    closing = read_closing(capfd)
+    assert "held. Not run: 1 experiment." in closing
+    assert reason in closing.partition(f"Not run: - other on {NEW}: ")[2]
     assert runs.folders == ["."]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import traceback
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -18,7 +19,7 @@ from lab.core.formatting import count
 from lab.core.model import Interrupted, LabError, UsageError
 from lab.terminal import console
 
-_FAILURES = (model.EXIT_USAGE, model.EXIT_RESULTS, model.EXIT_NODE, model.EXIT_LEFT_BEHIND, model.EXIT_BUG)
+_LASTING_FAILURES = (model.EXIT_USAGE, model.EXIT_RESULTS, model.EXIT_LEFT_BEHIND, model.EXIT_BUG)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -33,6 +34,10 @@ def main(arguments: Sequence[str]) -> int:
         return model.EXIT_NODE
     except KeyboardInterrupt:
         return model.EXIT_INTERRUPTED
+    except Exception:
+        # Python's own exit code would mean that a claim is falsified.
+        console.print_error(traceback.format_exc())
+        return model.EXIT_BUG
 
 
 def _check_versions(texts: Sequence[str]) -> int:
@@ -48,16 +53,21 @@ def _check_versions(texts: Sequence[str]) -> int:
         job.lab.kubernetes.prepare(job.cell, job.lab.provider.name)
     runner = Runner(jobs)
     finished = sum(not job.plan_rest().stages for job in jobs)
-    console.say(f"{count(finished, 'run')} finished earlier, {len(skipped)} cannot start, {runner.describe_rest()}")
+    rest = runner.describe_rest() if finished < len(jobs) else "nothing is missing"
+    console.say(f"{count(finished, 'run')} finished earlier, {len(skipped)} cannot start, {rest}")
     try:
         runner.run()
     except Interrupted as error:
         console.print_error(f"{error}; the same command continues with what is missing")
         return error.exit_code
     comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
-    closing.show_claims(comparisons)
+    closing.show_claims(comparisons, skipped)
     closing.show_omissions(jobs, runner.exit_codes, skipped)
-    codes = [code for code in runner.exit_codes.values() if code in _FAILURES]
+    codes = [entry.exit_code for entry in skipped]
+    for history in runner.exit_codes.values():
+        # A repetition can make up for a failed node, but not for one that was left behind.
+        codes += [code for code in history if code in _LASTING_FAILURES]
+        codes += [model.EXIT_NODE] if history[-1] == model.EXIT_NODE else []
     codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
     if any(job.plan_rest().stages for job in jobs):
         console.show("\nThe same command measures what is missing or unknown again.")

@@ -9,18 +9,21 @@ from lab.cli.experiments.jobs import Job, Skipped, name_experiment
 from lab.cli.experiments.running import locate_log
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
+from lab.results.choice import get_facts
 from lab.terminal import console
 
 NOT_MEASURED = "not measured"
 
 
-def show_claims(comparisons: Sequence[Comparison]) -> None:
+def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -> None:
     """Print the measured claims that do not hold, with their evidence, and count the others."""
     measured = [entry for entry in comparisons if entry.now]
     failed = [entry for entry in measured if not entry.holds]
     total = f"{len(measured) - len(failed)} of {count(len(measured), 'measured claim')} held."
     if unmeasured := len(comparisons) - len(measured):
         total += f" Not measured: {count(unmeasured, 'claim')}."
+    if skipped:
+        total += f" Not run: {count(len(skipped), 'experiment')}."
     console.show(f"\n{total}", "bold")
     if failed:
         console.show("")
@@ -32,18 +35,19 @@ def show_claims(comparisons: Sequence[Comparison]) -> None:
     unconfirmed = [entry for entry in measured if entry.holds and not (entry.before and _has_held(entry.before))]
     _show_list(
         "These hold, but are not known to hold on the earlier release:",
-        [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry.before)}" for entry in unconfirmed],
+        [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry)}" for entry in unconfirmed],
     )
 
 
-def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, int], skipped: Sequence[Skipped]) -> None:
+def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, Sequence[int]], skipped: Sequence[Skipped]) -> None:
     """Print the runs that failed or did not finish, and the experiments that cannot run."""
     problems = []
     for job in jobs:
-        code = exit_codes.get(job.title, EXIT_OK)
-        if code not in (EXIT_OK, EXIT_FALSIFIED):
-            problems.append(f"{job.title}: `lab run` exited with {code}; see {locate_log(job)}")
-    _show_list("Failed or incomplete:", problems)
+        codes = exit_codes.get(job.title, ())
+        if not {EXIT_OK, EXIT_FALSIFIED}.issuperset(codes):
+            sequence = ", and then alone with ".join(map(str, codes))
+            problems.append(f"{job.title}: `lab run` exited with {sequence}; see {locate_log(job)}")
+    _show_list("Runs that failed or had an unknown verdict:", problems)
     _show_list("Not run:", [f"{entry.title}: {entry.reason}" for entry in skipped])
 
 
@@ -51,7 +55,7 @@ def _list_rows(comparisons: Sequence[Comparison]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
         verdict = str(entry.now.verdict) if entry.now else NOT_MEASURED
-        rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry.before)])
+        rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry)])
     return rows
 
 
@@ -63,12 +67,16 @@ def _name_claim(entry: Comparison) -> str:
     return f"{name_experiment(entry.job.folder)}: {entry.claim.id}"
 
 
-def _format_earlier(before: Measured | None) -> str:
+def _format_earlier(entry: Comparison) -> str:
+    before = entry.before
     if before is None:
         return "no earlier release was measured"
     if before.verdict is None:
         return f"not claimed for {before.attempt.cell.label}"
-    origin = " (reference)" if before.attempt.is_reference else ""
+    remarks = ["reference"] if before.attempt.is_reference else []
+    if entry.now and get_facts(entry.now.attempt) != get_facts(before.attempt):
+        remarks.append("another kind of node")
+    origin = f" ({', '.join(remarks)})" if remarks else ""
     return f"{before.verdict} on {before.attempt.cell.label}{origin}"
 
 

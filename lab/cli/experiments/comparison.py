@@ -11,7 +11,7 @@ from lab.claims.language import Claim
 from lab.cli.experiments.jobs import Job
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
-from lab.results.choice import choose
+from lab.results.choice import choose, get_facts
 from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt
@@ -54,7 +54,7 @@ def compare_claims(job: Job) -> Iterator[Comparison]:
     for stage in job.plan.stages:
         attempts = [attempt for attempt in current if attempt.stage == stage.name]
         now = finished.get(stage.name) or _read_incomplete(attempts, job)
-        before = _read_earlier(attempts, job)
+        before = _read_earlier(attempts, job, now)
         for claim in job.lab.claims.claims:
             if claim.stage == stage.name and language.applies(claim, job.cell):
                 yield Comparison(job=job, claim=claim, now=_look_up(claim, now), before=_look_up(claim, before))
@@ -67,17 +67,22 @@ def _read_incomplete(attempts: Sequence[Attempt], job: Job) -> Reading | None:
     return reading if reading and not reading.is_complete else None
 
 
-def _read_earlier(attempts: Sequence[Attempt], job: Job) -> Reading | None:
-    """Of equal versions, the first one wins: the user's own, and then the newest."""
+def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading | None) -> Reading | None:
+    """Of equal versions, prefer the same kind of node, then the user's own attempt, and then the newest."""
     measured = Version.parse(job.cell.version)
     earlier = []
     for attempt in attempts:
-        version = Version.parse(attempt.cell.version)
-        is_release = RELEASE.fullmatch(version.text) or attempt.cell.distro != job.cell.distro
+        version = _get_release(attempt)
+        is_release = RELEASE.fullmatch(version.plain) and not attempt.cell.is_custom_build
         if is_release and not attempt.cell.gates and version < measured:
             earlier.append(attempt)
-    newest = max(earlier, key=lambda attempt: Version.parse(attempt.cell.version), default=None)
+    earlier.sort(key=lambda attempt: now is not None and get_facts(attempt) != get_facts(now))
+    newest = max(earlier, key=_get_release, default=None)
     return read(newest, job.lab.claims) if newest else None
+
+
+def _get_release(attempt: Attempt) -> Version:
+    return Version.parse(Version.parse(attempt.cell.version).plain)
 
 
 def _look_up(claim: Claim, reading: Reading | None) -> Measured | None:

@@ -10,7 +10,7 @@ from lab.claims import language
 from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
-from lab.core.model import Cell, LabError, UsageError
+from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.results.reading import Reading, read
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
@@ -66,10 +66,17 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class Skipped:
-    """An experiment that cannot run on a version."""
+    """An experiment that cannot run on a version. Its ``exit_code`` is 0 unless something is wrong with it."""
 
     title: str
     reason: str
+    exit_code: int
+
+
+class _Unsuitable(LabError):
+    """Nothing is wrong with an experiment, but it is not about this version or needs another command."""
+
+    exit_code = EXIT_OK
 
 
 def name_experiment(folder: Path) -> str:
@@ -92,8 +99,7 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
             try:
                 jobs.append(_plan_job(folder, version, artifacts))
             except LabError as error:
-                first_line, _, _ = str(error).partition("\n")
-                skipped.append(Skipped(f"{name_experiment(folder)} on {version}", first_line))
+                skipped.append(Skipped(f"{name_experiment(folder)} on {version}", str(error), error.exit_code))
     return jobs, skipped
 
 
@@ -103,13 +109,18 @@ def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
     (cell,) = plan.cells
     claimed = {claim.stage for claim in lab.claims.claims if language.applies(claim, cell)}
     if not claimed:
-        raise UsageError("none of its claims applies to this version")
+        raise _Unsuitable("none of its claims applies to this version")
     if missing := claimed - {stage.name for stage in plan.stages}:
-        raise UsageError(f"its claims need a stage that `lab run` skips by default: {', '.join(sorted(missing))}")
+        raise _Unsuitable(f"its claims need a stage that `lab run` skips by default: {', '.join(sorted(missing))}")
     if "steps" in claimed and not lab.experiment.steps:
-        raise UsageError("it needs an upgrade path: see its CLAIM.md")
+        raise _Unsuitable("it needs an upgrade path: see its CLAIM.md")
+    if not all(archive.exists() for archive in lab.experiment.images.values()):
+        raise _Unsuitable("its images are not built: see its CLAIM.md")
     plan = replace(plan, stages=tuple(stage for stage in plan.stages if stage.name in claimed))
     validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)
-    return Job(folder=folder, version=version, plan=plan, lab=lab)
+    job = Job(folder=folder, version=version, plan=plan, lab=lab)
+    # Damaged results must stop only this experiment.
+    job.list_finished()
+    return job

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from lab.cli.experiments.jobs import Job, name_experiment
 from lab.core.formatting import count
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
+from lab.core.model import EXIT_FALSIFIED, EXIT_INTERRUPTED, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN
 from lab.core.signals import interrupt_on_signal
 from lab.terminal import console
 
@@ -48,10 +48,10 @@ def read_last_line(job: Job) -> str:
 
 
 class Runner:
-    """Runs the unfinished jobs. ``exit_codes`` has that of each job's last process, by its title."""
+    """Runs the unfinished jobs. ``exit_codes`` has those of each job's processes, by its title."""
 
     def __init__(self, jobs: Sequence[Job]) -> None:
-        self.exit_codes: dict[str, int] = {}
+        self.exit_codes: dict[str, list[int]] = {}
         tasks = [_Task.plan(job) for job in jobs if job.plan_rest().stages]
         # The bundled experiment comes first. Short jobs come last, so that no long one ends up running alone.
         self._waiting = sorted(tasks, key=lambda task: (bool(task.job.folder.name), task.parallel, -task.expected_s))
@@ -65,7 +65,11 @@ class Runner:
         for task in self._running.values():
             seconds += max(0.0, task.started_s + task.expected_s - now_s) / task.parallel
         jobs = len(self._waiting) + len(self._running)
-        return f"{count(jobs, 'run')} to go, roughly {max(1, round(seconds / 60))} min" if jobs else "nothing to go"
+        return (
+            f"{count(jobs, 'run')} to go, roughly {max(1, round(seconds / 60))} min"
+            if jobs
+            else "that was the last run"
+        )
 
     def run(self) -> None:
         """Run them all, whatever each one exits with. A signal stops those that are running, and raises Interrupted."""
@@ -105,9 +109,9 @@ class Runner:
         for process in [process for process in self._running if process.poll() is not None]:
             task = self._running.pop(process)
             job = task.job
-            self.exit_codes[job.title] = process.returncode
+            self.exit_codes.setdefault(job.title, []).append(process.returncode)
             result = _describe_exit(process.returncode)
-            if task.has_shared_machine and job.plan_rest().stages:
+            if task.has_shared_machine and process.returncode in (EXIT_UNKNOWN, EXIT_NODE):
                 # The other node may have starved this one.
                 self._waiting.append(_Task.plan(job, is_alone=True))
                 result += "; it will run again, alone"
@@ -116,15 +120,16 @@ class Runner:
     def _break_silence(self) -> None:
         if time.monotonic() - self._last_line_s >= SILENCE_S:
             for task in self._running.values():
-                self._say(f"{task.job.title}: {read_last_line(task.job)}")
+                self._say(f"{name_experiment(task.job.folder)}: {read_last_line(task.job)}")
 
     def _stop(self) -> None:
         if self._running:
             self._say(f"deleting {count(len(self._running), 'node')}")
         for process in self._running:
             process.send_signal(signal.SIGTERM)
-        for process in self._running:
-            process.wait()
+        for process, task in self._running.items():
+            if process.wait() not in (EXIT_OK, EXIT_INTERRUPTED, -signal.SIGTERM):
+                self._say(f"{task.job.title}: {_describe_exit(process.returncode)}; see {locate_log(task.job)}")
 
     def _say(self, text: str) -> None:
         console.say(text)
