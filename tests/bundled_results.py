@@ -6,7 +6,7 @@ from lab.results.reference import is_in_folder
 from lab.results.store import Store
 from tests.conftest import ROOT
 
-LAST_RUN = "20261228T230341Z-71ae"
+LAST_RUN = "20261229T124508Z-15fe"
 """The newest bundled run. Tests and the manual quote its CPU and memory figures, which differ in every run."""
 
 
