@@ -17,6 +17,11 @@ def list_attempts():
     return attempts
 
 
+def list_article_attempts():
+    """Return those of the versions that the article has."""
+    return [attempt for attempt in list_attempts() if attempt.cell.minor <= 37]
+
+
 def copy_experiment(target):
     """Copy the bundled experiment with these attempts."""
     for name in ("manifests", "node-scripts"):

@@ -26,7 +26,7 @@ from tests.raw_helper import read_raw
 
 CELL = Cell(distro="upstream", version="v1.37.1")
 MASK = format_mask(["db/user"])
-ATTEMPT = Path("experiments/startup-probe/results/_reference/upstream-v1.37.1/steps/0001")
+ATTEMPT = Path("tests/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001")
 APP = "steps.observe.pods.app.containers.app"
 
 

@@ -97,7 +97,8 @@ def test_the_reference_fills_marked_columns_after_the_users(clone, capfd):
         line for line in (clone / "results/summary.md").read_text().splitlines() if line.startswith("| What happens")
     )
     columns = [name.strip() for name in header.split("|")[2:-1]]
-    assert columns == ["v1.37.1", "v1.34.12 (reference)", "v1.35.12 (reference)", "v1.36.5 (reference)"]
+    others = ("v1.34.12", "v1.35.12", "v1.36.5", "v1.38.0-rc.0")
+    assert columns == ["v1.37.1", *(f"{version} (reference)" for version in others)]
     assert "<th>v1.37.1</th><th>v1.34.12 (reference)</th>" in (clone / "page.html").read_text()
 
 
@@ -123,7 +124,7 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
-    assert "Set aside: 4 attempts of the reference with other inputs (param/pairs)." in lab(capfd, "summary")
+    assert "Set aside: 5 attempts of the reference with other inputs (param/pairs)." in lab(capfd, "summary")
     assert "4 attempts of the reference" in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")

@@ -58,7 +58,7 @@ def test_the_watch_stage_names_it_next_to_the_failure():
 
 @pytest.mark.parametrize(("limit", "is_named"), [("20m", True), ("2", False)])
 def test_the_steps_stage_names_it_next_to_a_failed_probe(limit, is_named):
-    raw = dict(read_raw("experiments/startup-probe/results/_reference/upstream-v1.37.1/steps/0001/raw"))
+    raw = dict(read_raw("tests/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw"))
     pod_lists = [name for name in raw if name.endswith("-pods.json")]
     for file in pod_lists:
         for pod in json.loads(raw[file])["items"]:

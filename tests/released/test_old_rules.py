@@ -70,7 +70,7 @@ def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):
 
 def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
     folder = Path(shutil.copytree(ROOT / "experiments/ephemeral-storage", tmp_path / "experiment"))
-    attempt = Store(folder / "results").attempts(stage="steps")[0]
+    attempt = Store(ROOT / "tests/captures/earlier/ephemeral-storage").attempts(stage="steps")[0]
     restarts = "steps.above.pods['size-limit'].restarts"
     conditions = f"when: 'True'\npredict: {restarts} == 1\nfalsify: {restarts} != 1"
     (folder / "CLAIM.md").write_text(f"```yaml\nid: once\nstage: steps\ntitle: T\n{conditions}\n```\n")

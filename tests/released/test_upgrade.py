@@ -118,4 +118,7 @@ def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp
 
     judgements = read_verdicts(clone, capfd, "--add", str(tmp_path / "backup"))
 
-    assert {judgement["run"] for judgement in judgements} == {RUN, bundled_results.LAST_RUN}
+    assert {judgement["run"] for judgement in judgements} == {
+        RUN,
+        *(attempt.run_id for attempt in bundled_results.list_attempts()),
+    }

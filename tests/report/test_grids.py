@@ -24,7 +24,7 @@ EXPERIMENT = Experiment.load(ROOT)
 
 @pytest.fixture(scope="module")
 def readings():
-    return read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md"))
+    return read_all(bundled_results.list_article_attempts(), history.read(ROOT / "CLAIM.md"))
 
 
 def find(readings):

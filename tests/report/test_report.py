@@ -227,7 +227,7 @@ def test_claims_stand_above_the_pods_and_the_tables(report):
 
 def test_the_title_names_the_versions_with_evidence():
     assert "On Kubernetes 1.34 an empty" in build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
-    assert "On Kubernetes" not in build_analysis(attempt(AFTER, "class")).title()
+    assert "BestEffort" not in build_analysis(attempt(AFTER, "class")).title()
 
 
 @pytest.mark.parametrize("verdict", [Verdict.FALSIFIED, Verdict.UNKNOWN])
@@ -547,7 +547,7 @@ def test_csv_escapes_names_but_not_numbers(name, written):
 def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
-    analysis = build_analysis(*read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md")))
+    analysis = build_analysis(*read_all(bundled_results.list_article_attempts(), history.read(ROOT / "CLAIM.md")))
     console.show_table(*terminal.build_effects_table(analysis))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.

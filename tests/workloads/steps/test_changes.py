@@ -127,10 +127,16 @@ def test_an_attempt_with_only_snapshots_keeps_its_verdict_with_a_warning():
     assert damaged["never-ready"].verdict.value == "UNKNOWN"
 
 
-@pytest.mark.parametrize(("name", "is_apart"), [("kubelet-restart", True), ("upgrade", False)])
-def test_only_earlier_attempts_with_probes_are_set_apart(name, is_apart):
+@pytest.mark.parametrize(
+    ("name", "results", "is_apart"),
+    [
+        ("kubelet-restart", "tests/captures/earlier/kubelet-restart", True),
+        ("upgrade", "experiments/upgrade/results", False),
+    ],
+)
+def test_only_earlier_attempts_with_probes_are_set_apart(name, results, is_apart):
     folder = ROOT / "experiments" / name
-    attempt = replace(Store(folder / "results").attempts(stage="steps")[0], extra={"revision": 7})
+    attempt = replace(Store(ROOT / results).attempts(stage="steps")[0], extra={"revision": 7})
 
     assert bool(list_missed_changes(attempt, Experiment.load(folder))) == is_apart
 
