@@ -137,3 +137,10 @@ def test_a_pod_that_the_version_rejects_is_no_good_news():
     assert code == 0
     assert output.startswith("WARNING")
     assert "an API server 1.38 rejects it" in " ".join(output.split())
+
+
+def test_a_placeholder_is_no_reason_for_a_rejection():
+    spec = "resources: {limits: {memory: '${LIMIT}'}}, containers: [{name: a, resources: {limits: {memory: 9Gi}}}]"
+    write({"pod.yaml": f"apiVersion: v1\nkind: Pod\nmetadata: {{name: a}}\nspec: {{{spec}}}\n"})
+
+    assert run("scan . --cluster-version 1.37")[1].startswith("Not affected")

@@ -132,7 +132,9 @@ class PodDiagnoses:
         except ParseError as error:
             spec: Any = workload.spec
             if fill_placeholders(spec):
-                return self._diagnose(workload, **options)
+                # The filled-in quantities give the right class, but they cannot show that a pod is rejected.
+                diagnosis = self._diagnose(workload, **options)
+                return diagnosis and replace(diagnosis, warning="")
             if workload.context:
                 # If the pod spec can be read alone, the error is in a LimitRange.
                 if diagnosis := self._diagnose(replace(workload, context=()), **options):
