@@ -125,7 +125,7 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
     assert "Set aside: 5 attempts of the reference with other inputs (param/pairs)." in lab(capfd, "summary")
-    assert "4 attempts of the reference" in (clone / "results/summary.md").read_text()
+    assert "5 attempts of the reference" in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")
     assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
