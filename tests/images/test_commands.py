@@ -72,6 +72,7 @@ Failed to set sysctl parameter 'vm/typo=1': parameter not found
         check_accepted(host, ["psi=1", "preempt=full", "sysctl.vm.typo=1"])
 
 
+@pytest.mark.scenario
 def test_a_node_runs_private_images_by_tag_digest_and_archive(
     tmp_path, private_registry, artifacts, cache, monkeypatch
 ):

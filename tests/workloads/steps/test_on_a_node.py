@@ -2,6 +2,8 @@
 
 import subprocess
 
+import pytest
+
 from tests.conftest import NEWEST
 
 POD = """
@@ -53,6 +55,7 @@ falsify: steps.grow.pods.web.restarts > 0
 """
 
 
+@pytest.mark.scenario
 def test_a_pod_runs_as_written_and_a_command_and_a_resize_change_it(engine, tmp_path, artifacts, cache, monkeypatch):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "manifests").mkdir()
