@@ -135,7 +135,7 @@ def test_a_pod_that_the_version_rejects_is_no_good_news():
     assert run("scan . --cluster-version 1.37")[1].startswith("Not affected")
     code, output = run("scan . --cluster-version 1.38")
     assert code == 0
-    assert output.startswith("WARNING")
+    assert output.startswith("WARNING: pods are rejected (1 of 1 pod spec).")
     assert "an API server 1.38 rejects it" in " ".join(output.split())
 
 

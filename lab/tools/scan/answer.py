@@ -251,7 +251,7 @@ class Report:
             share = self._format_share(self.warnings)
             if all(diagnosis.reason == RUNNER_CONFIG for diagnosis in self.warnings):
                 return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
-            return f"WARNING: no pod gets the wrong class, but some are rejected ({share}).", "possible"
+            return f"WARNING: pods are rejected ({share}).", "possible"
         good_news = "Not affected"
         if list_unchecked(self.minors):
             good_news += f" by the rules of 1.{LAST_CHECKED}"
