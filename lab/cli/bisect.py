@@ -62,13 +62,15 @@ def bisect(
     from lab.experiment import Experiment
     from lab.runner.bisect import list_releases, search
     from lab.runner.cells import make_cells
+    from lab.runner.validation import choose_distro
 
     nodes = NodeFlags.from_arguments(locals())
     experiment = Experiment.find(folder)
     claim_file = history.read(experiment.folder / "CLAIM.md")
     chosen = _select_claim(claim_file.claims, claim)
-    ends = make_cells(open_releases(), "upstream", f"{first},{last}", (), ())
-    releases, origin = list_releases(ends[0].version, ends[-1].version, artifacts)
+    distro = choose_distro(nodes.choose())
+    ends = make_cells(open_releases(), distro, f"{first},{last}", (), ())
+    releases, origin = list_releases(ends[0].version, ends[-1].version, artifacts, distro)
 
     flags = Flags(
         folder=folder,

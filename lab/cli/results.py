@@ -152,7 +152,12 @@ def _mention_quick(store: Store) -> str:
 
 
 def diff(
-    a: Annotated[str, typer.Argument(help="A version (1.36), a results folder, or a TOML file of published numbers.")],
+    a: Annotated[
+        str,
+        typer.Argument(
+            help="A version (1.36 or 1.37:GATE=false), a results folder, or a TOML file of published numbers."
+        ),
+    ],
     b: Annotated[str, typer.Argument(help="The version, folder or file to compare with.")],
     folder: FolderOption = None,
     results: ResultsOption = None,

@@ -150,7 +150,9 @@ GATED_COMPONENTS = ("apiserver", "kubelet", "scheduler", "controller-manager")
 PRIMARY_COMPONENTS = ("apiserver", "kubelet")
 """The components whose version and feature gates every attempt records."""
 VERSION_PATTERN = re.compile(
-    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
+    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)"
+    r"(?:-(?:alpha|beta|rc)\.[0-9.]+|-rc[1-9][0-9]*(?=\+k3s))?"
+    r"(?:\+k3s[1-9][0-9]*|\+[0-9a-f]{8})?$"
 )
 """The versions that a cell may have. Group 1 is the minor version."""
 GATE_PATTERN = re.compile(rf"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@({'|'.join(GATED_COMPONENTS)}))?$")

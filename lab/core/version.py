@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import math
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -16,7 +17,7 @@ MINOR = re.compile(r"v?1\.(\d+)(?![0-9a-z])")
 """With ``fullmatch``, a minor version such as ``v1.36``. With ``match``, the start of any version."""
 RELEASE = re.compile(r"v1\.\d+\.\d+")
 RELEASE_OR_PRERELEASE = re.compile(rf"{RELEASE.pattern}(?:-(?:alpha|beta|rc)\.[0-9.]+)?")
-_PARTS = re.compile(r"v?(\d+\.(\d+)\.\d+)(?:-(alpha|beta|rc)\.(\d+)(?:\.(\d+))?)?[^+]*(?:\+(.+))?")
+_PARTS = re.compile(r"v?(\d+\.(\d+)\.\d+)(?:-(alpha|beta|rc)\.(\d+)(?:\.(\d+))?|-rc(\d+))?[^+]*(?:\+(.+))?")
 
 
 def parse_minor(text: str) -> int:
@@ -30,13 +31,19 @@ def parse_minor(text: str) -> int:
 @functools.total_ordering
 @dataclass(frozen=True, slots=True)
 class Version:
-    """A version such as ``v1.36.5``, ``v1.37.0-rc.1`` or ``v1.36.5+k3s1``."""
+    """A version such as ``v1.36.5``, ``v1.37.0-rc.1`` or ``v1.36.5+k3s1``.
+
+    k3s numbers its own release candidates, without a dot. ``v1.38.0-rc1+k3s1`` contains Kubernetes v1.38.0, so it
+    sorts after ``v1.38.0-rc.2`` and directly before ``v1.38.0+k3s1``.
+    """
 
     text: str
     minor: int
     plain: str
     """The version without the build metadata after ``+``."""
-    _order: packaging.version.Version
+    upstream: str
+    """The release of Kubernetes that it contains."""
+    _order: tuple[packaging.version.Version, float]
 
     @classmethod
     @functools.lru_cache(maxsize=1024)
@@ -48,7 +55,7 @@ class Version:
         match = _PARTS.fullmatch(text)
         if match is None:
             raise ParseError("not a Kubernetes version", text)
-        release, minor, stage, number, commits, build = match.groups()
+        release, minor, stage, number, commits, k3s_candidate, build = match.groups()
         order = release
         if stage:
             order += f"{stage}{number}"
@@ -58,7 +65,9 @@ class Version:
             words = re.findall("[A-Za-z0-9]+", build)
             order += "+" + ".".join(words)
         plain, _, _ = text.partition("+")
-        return cls(text, int(minor), plain, packaging.version.Version(order))
+        upstream = f"v{release}" if k3s_candidate else plain
+        candidate = int(k3s_candidate) if k3s_candidate else math.inf
+        return cls(text, int(minor), plain, upstream, (packaging.version.Version(order), candidate))
 
     def __lt__(self, other: Version) -> bool:
         return self._order < other._order

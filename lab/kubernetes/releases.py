@@ -126,19 +126,68 @@ class Binaries:
         return "v" + self.folder.name.partition("-v")[2]
 
 
-def find_version(text: str, distro: str = "upstream") -> str:
-    """Resolve ``1.36`` to its newest release and ``1.36.5`` to ``v1.36.5`` or ``v1.36.5+k3s1``, or raise UsageError."""
-    version = text if text.startswith("v") else f"v{text}"
+def complete_version(text: str, distro: str) -> str:
+    """Add what a user may omit: the ``v``, the pinned patch release and the suffix of the distribution.
+
+    For k3s, ``1.36`` and ``1.36.5`` both become ``v1.36.5+k3s1``. A minor version that is not pinned stays one.
+    """
+    version = "v" + text.removeprefix("v")
     if MINOR.fullmatch(version):
-        releases = KNOWN.get(distro, KNOWN["upstream"])
-        known = [release for release in releases if release.startswith(f"{version}.")]
-        version = known[-1] if known else fetch_newest_patch(version)
-    if not VERSION_PATTERN.fullmatch(version):
-        raise UsageError(f"version {version!r} is not of the form v1.36.3")
+        pinned = [release for release in KNOWN.get(distro, KNOWN["upstream"]) if release.startswith(f"{version}.")]
+        if not pinned:
+            return version
+        version = pinned[-1]
+    return version if "+" in version else version + _get_default_suffix(distro)
+
+
+def shorten_version(version: str, distro: str) -> str:
+    """Remove the suffix that :func:`complete_version` adds."""
+    return version.removesuffix(_get_default_suffix(distro))
+
+
+def _get_default_suffix(distro: str) -> str:
     suffix = kubernetes.distro(distro).version_suffix
-    if suffix and "+" not in version:
-        return f"{version}{suffix}1"
+    return f"{suffix}1" if suffix else ""
+
+
+def find_version(text: str, distro: str = "upstream") -> str:
+    """Return the release to install for a version as the user typed it, or raise UsageError."""
+    version = complete_version(text, distro)
+    if MINOR.fullmatch(version):
+        version = complete_version(fetch_newest_patch(version), distro)
+    as_k3s = complete_version(version, "k3s")
+    is_only_k3s = "+k3s" in version or not VERSION_PATTERN.fullmatch(version)
+    if not VERSION_PATTERN.fullmatch(as_k3s):
+        raise UsageError(f"version {text!r} is not of the form v1.36.3, v1.38.0-rc.0 or v1.38.0-rc1+k3s1")
+    if is_only_k3s and distro != "k3s":
+        raise UsageError(
+            f"{text} names a release of k3s, but these nodes run upstream Kubernetes: "
+            "use a version such as v1.36.3 or v1.38.0-rc.0, or nodes with k3s"
+        )
     return version
+
+
+def identify_build(folder: Path, progress: Progress) -> tuple[str, dict[str, str]]:
+    """Return the version of a custom build, such as ``_output/bin``, and the checksums of its binaries.
+
+    The hash of the binaries replaces the git suffix, so that every build is a separate cell.
+    """
+    missing = [name for name in KUBERNETES_COMPONENTS if not (folder / name).is_file()]
+    if missing:
+        targets = " ".join(f"cmd/{name}" for name in missing)
+        raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
+    sha256 = {name: compute_sha256(folder / name) for name in KUBERNETES_COMPONENTS}
+    output = _ask_version(folder.absolute() / "kubelet", progress)
+    checksums = "".join(sha256.values())
+    digest = hashlib.sha256(checksums.encode()).hexdigest()[:8]
+    release = RELEASE_OR_PRERELEASE.match(output.split()[-1])
+    if release is None:
+        raise UsageError(f"{folder}/kubelet --version printed {output.strip()!r}, not a Kubernetes version")
+    return f"{release[0]}+{digest}", sha256
+
+
+def _ask_version(binary: Path, progress: Progress) -> str:
+    return build.run([str(binary), "--version"], binary.parent, progress)
 
 
 def fetch_newest_patch(minor: str) -> str:
@@ -172,22 +221,8 @@ class Releases:
         return find_version(text, distro)
 
     def register_build(self, folder: Path) -> str:
-        """Register a custom build, such as ``_output/bin``, and return its version.
-
-        The hash of the binaries replaces the git suffix, so that every build is a separate cell.
-        """
-        missing = [name for name in KUBERNETES_COMPONENTS if not (folder / name).is_file()]
-        if missing:
-            targets = " ".join(f"cmd/{name}" for name in missing)
-            raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
-        sha256 = {name: compute_sha256(folder / name) for name in KUBERNETES_COMPONENTS}
-        output = self._ask_version(folder.absolute() / "kubelet")
-        checksums = "".join(sha256.values())
-        digest = hashlib.sha256(checksums.encode()).hexdigest()[:8]
-        release = RELEASE_OR_PRERELEASE.match(output.split()[-1])
-        if release is None:
-            raise UsageError(f"{folder}/kubelet --version printed {output.strip()!r}, not a Kubernetes version")
-        version = f"{release[0]}+{digest}"
+        """Link a custom build into the cache, and return its version."""
+        version, sha256 = identify_build(folder, self._progress)
         entry = self._locate_entry(KUBERNETES, version)
         if _find_damaged(entry) or not all((entry / name).exists() for name in KUBERNETES_COMPONENTS):
             shutil.rmtree(entry, ignore_errors=True)
@@ -196,9 +231,6 @@ class Releases:
                 (entry / name).symlink_to((folder / name).absolute())
             _write_origin(entry, "own", sha256)
         return version
-
-    def _ask_version(self, binary: Path) -> str:
-        return build.run([str(binary), "--version"], binary.parent, self._progress)
 
     def get(self, product: Product, version: str) -> Binaries:
         """Return the binaries of a version. If all sources fail, raise NodeError with their errors."""
@@ -234,7 +266,7 @@ class Releases:
         """Move Debian's etcd to the entry of its real version. A link saves later runs the failing download."""
         if entry.is_symlink():
             return entry.resolve()
-        output = self._ask_version(entry / ETCD.binary)
+        output = _ask_version(entry / ETCD.binary, self._progress)
         version = re.match(r"etcd Version: (\S+)", output)
         if version is None:
             raise NodeError(f"{entry / ETCD.binary} --version printed {output[:80]!r}; delete that folder")

@@ -8,13 +8,15 @@ from itertools import product
 from pathlib import Path
 
 from lab.core.model import Cell, UsageError
+from lab.core.version import Version
+from lab.kubernetes.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
 from lab.report.sides import Side, build_side, load_published
 from lab.results.choice import get_sort_key
 
 
 def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Side]:
-    """Load results folders, ``[FOLDER:]VERSION``, cells or TOML files. ``read`` loads the analyses of a folder.
+    """Load results folders, ``[FOLDER:]VERSION[:GATES]`` or TOML files. ``read`` loads the analyses of a folder.
 
     Each side is from the first environment that has it, unless the user has measured both in another one.
     """
@@ -33,12 +35,9 @@ def _list_options(
     """Return what a name can stand for, with its environment, in the order of the summary."""
     if name.endswith(".toml"):
         return [(load_published(Path(name)), {})]
-    if Path(name).is_dir():
-        folder = name
-        selector = ""
-    else:
-        folder, _, selector = name.rpartition(":")
+    folder, selector = _split_folder(name)
     analyses = read(Path(folder) if folder else results)
+    named = list_named_cells(selector, _list_cells(analyses)) if selector else []
     options = []
     for first in analyses:
         if first.group.is_superseded:
@@ -46,11 +45,16 @@ def _list_options(
         related = [analysis for analysis in analyses if analysis.group.facts == first.group.facts]
         of_owner = [analysis for analysis in related if analysis.group.origin == first.group.origin]
         known = sorted(set(_list_cells(of_owner)), key=get_sort_key)
-        cells = _select_cells(selector, known) if selector else list(dict.fromkeys([*known, *_list_cells(related)]))
+        if selector:
+            cells = [cell for cell in named if cell in known][:1]
+        else:
+            cells = list(dict.fromkeys([*known, *_list_cells(related)]))
         if cells:
             title = cells[0].label if len(cells) == 1 else name
             side = build_side(title, related, cells)
-            elsewhere = _describe_own_elsewhere(first, cells, analyses)
+            elsewhere = _describe_own_elsewhere(first, named or cells, analyses)
+            if selector and side.is_reference:
+                elsewhere += _describe_own_with_other_gates(cells[0], analyses)
             options.append((replace(side, origins=[*side.origins, *elsewhere]), first.group.facts))
     if options:
         return options
@@ -60,6 +64,31 @@ def _list_options(
         f"{name}: no such results; available: {available}. Specify one of these, a folder of results, "
         "FOLDER:VERSION, or a TOML file with published numbers"
     )
+
+
+def _split_folder(name: str) -> tuple[str, str]:
+    """Return the folder of results and the name of the cell in it. Either may be empty."""
+    if Path(name).is_dir() and not is_build_folder(name):
+        return name, ""
+    before, _, last = name.rpartition(":")
+    # After the colon, gates start with a name that has none of the dots of a version.
+    has_only_gates = "=" in last and "." not in last
+    if before and has_only_gates:
+        folder, _, version = before.rpartition(":")
+        return folder, f"{version}:{last}"
+    return before, last
+
+
+def _describe_own_with_other_gates(shown: Cell, analyses: Sequence[Analysis]) -> list[str]:
+    """Name the user's results of the version that the reference stands in for."""
+    own = _list_cells([analysis for analysis in analyses if not analysis.group.is_reference])
+    names = []
+    for cell in own:
+        if cell.gates != shown.gates and Version.parse(cell.version).plain == shown.version:
+            names.append(f"{cell.version}:{','.join(cell.changes)}" if cell.gates else cell.version)
+    if not names:
+        return []
+    return [f"To see your results with other feature gates, specify {' or '.join(dict.fromkeys(names))}"]
 
 
 def _describe_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequence[Analysis]) -> list[str]:
@@ -77,13 +106,3 @@ def _list_cells(analyses: Sequence[Analysis]) -> list[Cell]:
     for analysis in analyses:
         cells.extend(analysis.group.cells)
     return cells
-
-
-def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
-    """Return the exact match, or the newest patch of a minor version such as ``1.36``."""
-    label = "v" + selector.removeprefix("v")
-    if exact := [cell for cell in cells if selector == cell.name or label == cell.label]:
-        return exact
-    patches = [cell for cell in cells if not cell.changes and label == f"v1.{cell.minor}"]
-    patches.sort(key=get_sort_key)
-    return patches[-1:]

@@ -8,14 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.model import UsageError, Verdict
+from lab.core.model import VERSION_PATTERN, UsageError, Verdict
 from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
-from lab.kubernetes.releases import ARCH, KUBERNETES, fetch_newest_patch
+from lab.kubernetes.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
 from lab.results.identity import node_setup
 from lab.results.store import Attempt
 
-_ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-)?({RELEASE_OR_PRERELEASE.pattern})(?:-{ARCH}(?:\.xz)?)?")
-"""The name of a multi-call binary of Kubernetes, or of a folder with its components."""
+_ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-linux-\w+(?:\.xz)?)?")
+"""The name of a multi-call binary of Kubernetes or k3s, or of a folder with its components."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,17 +75,18 @@ def count_steps(releases: int) -> int:
     return 2 + (releases - 2).bit_length()
 
 
-def list_releases(first: str, last: str, artifacts: Path | None) -> tuple[list[str], str]:
+def list_releases(first: str, last: str, artifacts: Path | None, distro: str = "upstream") -> tuple[list[str], str]:
     """Return the available releases from ``first`` to ``last`` in order, and the source of the list.
 
     An artifacts folder disables downloads. Otherwise the source is Kubernetes, with the Go module proxy as a fallback.
+    The releases have their short names, such as ``v1.36.5`` for ``v1.36.5+k3s1``.
     """
     oldest = Version.parse(first)
     newest = Version.parse(last)
     if not oldest < newest:
         raise UsageError(f"{first} is not older than {last}: name the older release first")
     if artifacts:
-        releases = _list_in_folder(artifacts)
+        releases = _list_in_folder(artifacts, distro)
         origin = str(artifacts)
     else:
         try:
@@ -94,13 +95,18 @@ def list_releases(first: str, last: str, artifacts: Path | None) -> tuple[list[s
         except UsageError:
             releases = _list_on_proxy()
             origin = "the Go module proxy"
-    inside = {release for release in releases if oldest < Version.parse(release) < newest}
-    return sorted({first, last, *inside}, key=Version.parse), origin
+    versions = {Version.parse(complete_version(release, distro)) for release in releases}
+    inside = sorted(version for version in versions if oldest < version < newest)
+    return [shorten_version(version.text, distro) for version in (oldest, *inside, newest)], origin
 
 
-def _list_in_folder(folder: Path) -> set[str]:
+def _list_in_folder(folder: Path, distro: str) -> set[str]:
     matches = [_ARTIFACT.fullmatch(path.name) for path in folder.iterdir()]
-    return {match[1] for match in matches if match}
+    versions = {match[1] for match in matches if match}
+    releases = set(filter(RELEASE_OR_PRERELEASE.fullmatch, versions))
+    if distro == "k3s":
+        releases |= {version for version in versions if "+k3s" in version and VERSION_PATTERN.fullmatch(version)}
+    return releases
 
 
 def _list_published(first: int, last: int) -> set[str]:
@@ -128,8 +134,12 @@ def _list_on_proxy() -> set[str]:
 def build_links(change: VerdictChange) -> list[str]:
     """Return the URLs of the changelog and of the commits between two releases."""
     project = "https://github.com/kubernetes/kubernetes"
-    minor = Version.parse(change.after).minor
+    before = Version.parse(change.before)
+    after = Version.parse(change.after)
+    if before.upstream == after.upstream:
+        # The difference is not in Kubernetes' repository.
+        return []
     return [
-        f"{project}/blob/master/CHANGELOG/CHANGELOG-1.{minor}.md",
-        f"{project}/compare/{change.before}...{change.after}",
+        f"{project}/blob/master/CHANGELOG/CHANGELOG-1.{after.minor}.md",
+        f"{project}/compare/{before.upstream}...{after.upstream}",
     ]

@@ -11,7 +11,7 @@ from lab.core.version import Version
 
 IN_ORDER = [
     "v1.9.3", "v1.34.12", "v1.37.0-alpha.3", "v1.37.0-alpha.3.57+0123456789abcd", "v1.37.0-beta.0", "v1.37.0-rc.1",
-    "v1.37.0", "v1.37.0+k3s1", "v1.37.0+k3s2", "v1.37.1",
+    "v1.37.0", "v1.37.0-rc2+k3s1", "v1.37.0-rc10+k3s1", "v1.37.0+k3s1", "v1.37.0-rc1+k3s2", "v1.37.0+k3s2", "v1.37.1",
 ]  # fmt: skip
 
 
