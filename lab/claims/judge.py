@@ -82,14 +82,16 @@ def judge(
 
 
 def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:
-    """Return the verdict only if it is the one of all ``verdicts`` that are possible without the disturbance."""
+    """Keep the verdict if all ``verdicts`` that are possible without the disturbance are the same, or all pass."""
     if judgement.verdict is Verdict.UNKNOWN:
         return judgement
     is_certain = verdicts == {judgement.verdict}
-    if is_certain and not disturbance.is_severe:
-        return judgement
+    if is_certain:
+        warning = f"{disturbance.cause}, which changes the values but not this verdict"
+        return add_warning(judgement, warning) if disturbance.is_severe else judgement
     warning = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
-    if is_certain or disturbance.keeps_verdicts:
+    always_passes = {judgement.verdict, *verdicts} <= {Verdict.HELD, Verdict.MISSED}
+    if always_passes or disturbance.keeps_verdicts:
         return add_warning(judgement, warning)
     return replace(judgement, verdict=Verdict.UNKNOWN, reason=warning)
 

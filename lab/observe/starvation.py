@@ -23,6 +23,7 @@ from lab.core.formatting import count
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
 from lab.observe.cpu_times import subtract_cpu_times
+from lab.observe.steal_advice import PROVIDER, advise_on_steal
 
 LOAD_FILE = "load.jsonl"
 """Attempts of revisions before 5 lack it, and count as not starved."""
@@ -73,6 +74,7 @@ class Starvation:
     other_cores: float = 0.0
     cpus: int = 0
     unsampled_s: float = 0.0
+    provider: str = ""
 
     @property
     def was_seen(self) -> bool:
@@ -119,7 +121,7 @@ class Starvation:
                 "in an experiment, set `cpus` under [node], or `contention = true` if the pods are meant to compete"
             )
         if self.cause is Cause.HYPERVISOR:
-            return "measure again, or use a machine with dedicated CPUs"
+            return advise_on_steal(self.provider)
         if self.other_cores < LEAST_OTHER_CORES:
             return "this machine has too few CPUs for the node, so run fewer pods or give the node fewer CPUs"
         return "measure again when this machine is quieter, or one version at a time"
@@ -164,6 +166,8 @@ class Waits:
     machine_times: Sequence[float] = ()
     node_times: Sequence[float] | None = None
     asks_for_contention: bool = False
+    provider: str = ""
+    """The provider of a remote node. A local one loses time to the hypervisor of this machine."""
 
     @classmethod
     def from_raw(cls, raw: Raw) -> Waits:
@@ -171,12 +175,13 @@ class Waits:
         if LOAD_FILE not in raw:
             return cls()
         try:
-            return cls.from_records([json.loads(line) for line in raw[LOAD_FILE].splitlines()])
+            records = [json.loads(line) for line in raw[LOAD_FILE].splitlines()]
+            return cls.from_records(records, raw.get(PROVIDER, ""))
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
             raise ParseError(f"{LOAD_FILE} is damaged", raw[LOAD_FILE][-200:]) from error
 
     @classmethod
-    def from_records(cls, records: Sequence[JSON]) -> Waits:
+    def from_records(cls, records: Sequence[JSON], provider: str = "") -> Waits:
         """Read a ``start`` record, and the samples of the ``machine`` and of the ``node``."""
         start, *written = records
         samples = [{**sample, "t": float(sample["t"])} for sample in written]
@@ -200,6 +205,7 @@ class Waits:
             machine_times=sorted(sample["t"] for sample in machine),
             node_times=sorted(sample["t"] for sample in node) if expects_samples else None,
             asks_for_contention=start["asks_for_contention"],
+            provider="" if machine else provider,
         )
         return waits._move_machine_samples(_estimate_lead_s(samples))
 
@@ -276,7 +282,13 @@ class Waits:
             cause = Cause.HYPERVISOR
         other_cores = max(0.0, other_s / seconds) if seconds > 0 else 0.0
         return Starvation(
-            cause=cause, seconds=seconds, waited_s=waited_s, ran_s=ran_s, other_cores=other_cores, cpus=self.cpus
+            cause=cause,
+            seconds=seconds,
+            waited_s=waited_s,
+            ran_s=ran_s,
+            other_cores=other_cores,
+            cpus=self.cpus,
+            provider=self.provider,
         )
 
 

@@ -11,6 +11,7 @@ from lab.claims import history
 from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
+from lab.observe.steal_advice import PROVIDER
 from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt
@@ -96,7 +97,8 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         later = {claim.id for claim in claims.claims if claim.digest not in prior.digests}
         is_assumed = prior.assumed
     stage = by_name[attempt.stage]
-    raw = read_with_rules(attempt, claims.path.parent)
+    provider = attempt.environment.must_agree.get("provider", "")
+    raw = {**read_with_rules(attempt, claims.path.parent), PROVIDER: provider}
     judged = judge(stage, attempt.cell, raw, claims.claims, later)
     judgements = judged.judgements
     for caveat in _CAVEATS:

@@ -3,6 +3,7 @@
 import pytest
 
 from lab.observe.starvation import LOAD_FILE, Waits
+from lab.observe.steal_advice import PROVIDER
 from tests.load_helper import format_load
 
 
@@ -20,3 +21,15 @@ def test_the_larger_cause_is_named(other_ticks, stolen_ticks, ending):
     starvation = Waits.from_raw({LOAD_FILE: format_load(records)}).find_outside(0, 10)
 
     assert starvation.describe().endswith(ending)
+
+
+@pytest.mark.parametrize(("provider", "advice"), [("digitalocean", "--size"), ("host", "SSH host")])
+def test_the_advice_names_a_remote_node_that_was_starved(provider, advice):
+    records = []
+    for second in range(11):
+        stat = f"cpu {40 * second} 0 0 0 0 0 0 {160 * second}"
+        records.append({"kind": "node", "t": second, "stat": stat, "cpus": 2, "pods": {}, "services_usec": None})
+
+    starvation = Waits.from_raw({LOAD_FILE: format_load(records), PROVIDER: provider}).find_outside(0, 10)
+
+    assert advice in starvation.advise()

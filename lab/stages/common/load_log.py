@@ -94,7 +94,7 @@ class LoadLog:
     def find_recent_starvation(self) -> Starvation | None:
         """Return the evidence that the node has been starved until now, if there is any."""
         with self._lock:
-            waits = Waits.from_records(self._records)
+            waits = Waits.from_records(self._records, self._node.provider if self._node else "")
             silent_s = self._silent_s
         times = [*waits.machine_times, *(waits.node_times or ())]
         if not times:

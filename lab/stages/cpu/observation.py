@@ -12,8 +12,9 @@ from typing import Any
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
+from lab.observe.steal_advice import PROVIDER, advise_on_steal
 from lab.stages.common.tables import format_range
-from lab.stages.cpu.window import WindowUsage, compute_steal_difference, parse_window
+from lab.stages.cpu.window import WindowUsage, parse_window
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,6 +43,7 @@ class Shares:
     turns: tuple[tuple[int, str], ...]
     windows: tuple[Window, ...]
     specs: Mapping[str, Mapping[str, Any]]
+    provider: str = ""
 
     @property
     def max_steal_difference(self) -> float | None:
@@ -81,6 +83,7 @@ def parse(raw: Raw) -> Shares:
         turns=tuple(turns),
         windows=tuple(windows),
         specs=specs,
+        provider=raw.get(PROVIDER, ""),
     )
 
 
@@ -151,28 +154,22 @@ def describe_pod_steal(shares: Shares) -> str:
     return f"CPU steal time was {' and '.join(parts)}"
 
 
-def _has_all_windows(shares: Shares) -> bool:
-    return None not in select_valid(shares) and all(group_cores(shares).values())
-
-
 def is_complete(shares: Shares) -> bool:
-    """Return whether the pods can be compared: every turn has a valid window, and their steal time is similar."""
-    if not _has_all_windows(shares):
-        return False
-    limit = shares.max_steal_difference
-    return limit is None or compute_steal_difference(group_steal(shares)) <= limit
+    """Return whether the pods can be compared: every turn has a valid window."""
+    return None not in select_valid(shares) and all(group_cores(shares).values())
 
 
 def explain_missing(shares: Shares) -> str:
     """Say why the pods cannot be compared. For a turn without a valid window, quote its last try."""
-    if _has_all_windows(shares) and not is_complete(shares):
-        return f"{describe_pod_steal(shares)}, which is too different for a comparison"
     open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
     failed = [window for window in shares.windows if (window.pair, window.pod) in open_turns]
     if not failed:
         return ""
     window = max(failed, key=lambda window: window.number or 0)
-    return f"repetition {window.pair} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
+    cause = f"repetition {window.pair} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
+    if window.usage and window.usage.steal > window.usage.max_steal:
+        return f"{cause}; {advise_on_steal(shares.provider)}"
+    return cause
 
 
 def compute_ratio(shares: Shares) -> float | None:

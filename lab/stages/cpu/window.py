@@ -24,7 +24,7 @@ MIN_RUNNING = 0.95
 MAX_STEAL = 0.1
 """The maximum steal time of a window that records no limit. KVM also counts waits for the lab's own control plane."""
 MAX_STEAL_DIFFERENCE = 0.1
-"""Pods whose steal time differs by more are not compared. Each window records it, except those of earlier releases."""
+"""If the pods' steal time differs by more, every verdict gets a warning. Windows record it from revision 7 on."""
 MAX_OUTSIDE_PODS = 0.5
 """The maximum cores that a remote node uses outside its pods."""
 MAX_OTHER_PODS = 0.02
@@ -32,7 +32,7 @@ MAX_OTHER_PODS = 0.02
 MAX_GAP = 2.0
 """The maximum gap between samples, in sampling intervals."""
 
-LIMITS = ("max_outside_pods", "max_other_cores", "max_steal")
+LIMITS = ("max_outside_pods", "max_other_cores")
 """The keys in the load of a window that replace the defaults of :func:`find_problems`."""
 GIVEN_UP = "given_up_at_other_cores"
 """The key in the load of a window that the lab ended early."""
@@ -63,6 +63,7 @@ class WindowUsage:
     outside_pods: float | None
     running: Mapping[str, float]
     machine_load: MachineLoad | None
+    max_steal: float = MAX_STEAL
     max_steal_difference: float | None = None
 
 
@@ -90,6 +91,7 @@ def parse_window(
         if not record:
             return None, ("the load of this machine was not recorded",)
         usage = _compute_usage(entries, record["snapshots"])
+        usage = replace(usage, max_steal=float(record.get("max_steal", MAX_STEAL)))
         if STEAL_DIFFERENCE in record:
             usage = replace(usage, max_steal_difference=float(record[STEAL_DIFFERENCE]))
         limits = {name: record[name] for name in LIMITS if name in record}
@@ -181,7 +183,6 @@ def find_problems(
     params: Mapping[str, Any],
     max_outside_pods: float | None = None,
     max_other_cores: float = MAX_OTHER_WORK,
-    max_steal: float = MAX_STEAL,
 ) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
     cores = {name: used for name, used in usage.cores.items() if used is not None}
@@ -194,12 +195,8 @@ def find_problems(
     for name, fraction in usage.running.items():
         if fraction < MIN_RUNNING:
             reasons.append(f"the {name} was runnable in only {fraction:.0%} of the samples")
-    if usage.steal > max_steal:
-        reason = f"CPU steal time was {usage.steal:.1%}"
-        # Only a remote node has this limit.
-        if max_outside_pods is not None:
-            reason += " (use a machine with dedicated CPUs)"
-        reasons.append(reason)
+    if usage.steal > usage.max_steal:
+        reasons.append(f"CPU steal time was {usage.steal:.1%}")
     if max_outside_pods is not None and (usage.outside_pods or 0) > max_outside_pods:
         reasons.append(f"the node used {usage.outside_pods:.2f} cores outside the pods")
     others = cores["kubepods"] - cores["target-pod"] - cores["neighbour-pod"]

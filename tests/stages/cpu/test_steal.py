@@ -13,9 +13,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from lab.claims.history import ClaimFile
 from lab.claims.judge import judge
-from lab.core.model import Verdict
+from lab.core.model import Environment, Stamp, Verdict
 from lab.results.identity import revisions
+from lab.results.reading import read
+from lab.results.store import Store
 from lab.stages.common.contract import Options
 from lab.stages.common.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
@@ -148,7 +151,7 @@ PATTERNS = st.one_of(
     options=st.sampled_from([Options(quick=True), Options(reps=1), Options(reps=2), Options(order="random")]),
 )
 @example([0, 0.29, 0.29, 0, 0, 0.29], (0.6, 0.065), 2, True, False, Options())
-def test_any_steal_time_gives_the_verdict_of_an_idle_machine_or_unknown(
+def test_no_steal_time_turns_a_pass_into_a_failure_or_the_reverse(
     pattern, cores, cpus, is_local, charges_steal, options
 ):
     idle = Node(cores=cores, cpus=cpus, is_local=is_local, charges_steal=charges_steal, options=options)
@@ -171,8 +174,9 @@ def test_any_steal_time_gives_the_verdict_of_an_idle_machine_or_unknown(
         assert on_idle.verdict is not Verdict.UNKNOWN
         if judgement.verdict is Verdict.UNKNOWN:
             assert "CPU steal time was" in judgement.reason
-        else:
-            assert judgement.verdict is on_idle.verdict, claim.predict
+        elif judgement.verdict is not on_idle.verdict:
+            assert {judgement.verdict, on_idle.verdict} == {Verdict.HELD, Verdict.MISSED}, claim.predict
+            assert "CPU steal time was" in judgement.warning
 
 
 def test_a_node_without_steal_time_repeats_nothing():
@@ -244,13 +248,45 @@ def test_the_try_with_the_least_steal_time_counts():
     assert (len(node.windows), node.judge().reason) == (4, "as predicted; found ratio=0.92")
 
 
-def test_pods_whose_steal_time_stays_different_are_not_compared():
-    node = Node(steal=in_turn(0, 0.12), options=Options(quick=True)).collect()
+@pytest.mark.parametrize(
+    ("last", "steal", "verdict"),
+    [
+        (0.061, 0.04, Verdict.HELD),
+        (0.061, 0.3, Verdict.HELD),
+        (0.08, 0.12, Verdict.MISSED),
+        (0.32, 0.12, Verdict.UNKNOWN),
+        (0.6, 0.3, Verdict.FALSIFIED),
+    ],
+)
+def test_uneven_steal_time_is_a_warning_unless_it_may_hide_a_failure(last, steal, verdict):
+    node = Node(steal=in_turn(0, steal), cores=(0.6, last), options=Options(quick=True)).collect()
 
-    assert node.judge().reason == (
-        "ratio was not measured: CPU steal time was 0.0% for pod cpu-ctl and 12.0% for pod cpu-emp, "
-        "which is too different for a comparison"
+    judgement = node.judge(STARVED)
+    assert judgement.verdict is verdict
+    assert f"CPU steal time was 0.0% for pod cpu-ctl and {steal:.1%} for pod cpu-emp" in judgement.reason
+
+
+@pytest.mark.parametrize("steal", [0.15, 0.5], ids=["valid windows", "invalid windows"])
+@pytest.mark.parametrize("provider", ["local", "digitalocean", "host"])
+def test_the_advice_names_the_machine_with_the_steal_time(tmp_path, provider, steal):
+    claim = replace(EQUAL, predict="control > 0.55", falsify="control <= 0.55")
+    writer = Store(tmp_path).begin(
+        cell=cell_of(VERSION),
+        stage="cpu",
+        stamp=Stamp(inputs={}),
+        environment=Environment(must_agree={"provider": provider}),
+        run_id="run",
+        quick=True,
+        extra={},
     )
+    for name, text in Node(steal=in_turn(steal), is_local=provider == "local").collect().raw.items():
+        writer.save(name, text)
+
+    file = ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=(claim,), state="clean")
+    (judgement,) = read(writer.seal(), file).judgements
+
+    words = {"local": "this machine", "digitalocean": "--size", "host": "SSH host"}
+    assert [name for name, word in words.items() if word in judgement.reason] == [provider]
 
 
 @pytest.mark.parametrize(

@@ -423,12 +423,6 @@ def test_work_outside_the_pods_of_a_remote_node(outside, limit, is_valid):
     assert (not reasons) is is_valid
 
 
-@pytest.mark.parametrize(("limit", "has_advice"), [(cpu_window.MAX_OUTSIDE_PODS, True), (None, False)])
-def test_only_steal_time_on_a_remote_node_suggests_dedicated_cpus(limit, has_advice):
-    (problem,) = find_problems(usage(steal=0.15), PARAMS, limit)
-    assert ("dedicated CPUs" in problem) == has_advice
-
-
 @pytest.mark.parametrize(("limits", "is_valid"), [({}, False), ({"max_steal": 0.25}, True)])
 def test_steal_time_is_judged_by_the_limit_of_its_window(limits, is_valid):
     text, load = make_files(records={6: {"stat": "cpu  600 0 40 0 0 0 0 160 0 0"}})
