@@ -13,6 +13,8 @@ from lab.kubernetes.contract import Cluster
 THRESHOLD_S = 5.0
 """The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
 a machine that swaps, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
+MOST_DRIFT = 0.1
+"""How much of its time a fast monotonic clock can have gained. Under WSL 2, it runs up to 7 % fast."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +43,7 @@ class PauseDetector:
         self._start_s = read_monotonic_s()
         self._monotonic_s = self._start_s
         self._wall_s = read_wall_s()
+        self._start_wall_s = self._wall_s
         self._stopped_s = 0.0
 
     def finish(self) -> None:
@@ -64,10 +67,18 @@ class PauseDetector:
     def compare_node_clock(self) -> None:
         """Add a pause if the node's clock fell behind, as it does while a hypervisor pauses a virtual machine."""
         # This interval lies within the node's, so a slow command cannot look like a pause.
-        elapsed_s = self._read_monotonic_s() - self._start_s
+        elapsed_s = self._measure_elapsed_s()
         node_end_s = self._cluster.read_clock_s()
         if node_end_s is not None and self._node_start_s is not None:
             self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
+
+    def _measure_elapsed_s(self) -> float:
+        """The wall clock corrects a fast monotonic one, unless it was set back by more than any drift explains."""
+        monotonic_s = self._read_monotonic_s() - self._start_s
+        wall_s = self._read_wall_s() - self._start_wall_s
+        if wall_s < (1 - MOST_DRIFT) * monotonic_s:
+            return monotonic_s
+        return min(monotonic_s, wall_s)
 
     def _add(self, cause: str, seconds: float) -> None:
         if seconds >= THRESHOLD_S:

@@ -85,6 +85,29 @@ def test_a_node_whose_clock_fell_behind_is_noticed():
     assert find_pauses(World(), *[pause_node] * 20) == [("the node's clock stood still", 20)]
 
 
+@pytest.mark.parametrize("rate", [1.01, 1.03, 1.07])
+@pytest.mark.parametrize("paused_s", [0, 8])
+def test_a_drifting_clock_is_no_pause_and_hides_none(rate, paused_s):
+    def drift(world):
+        world.advance(1)
+        world.monotonic_s += rate - 1
+
+    def pause_node(world):
+        drift(world)
+        world.node_s -= 1
+
+    found = find_pauses(World(), *[drift] * 450, *[pause_node] * paused_s)
+    assert found == ([("the node's clock stood still", paused_s)] if paused_s else [])
+
+
+def test_a_clock_that_is_set_back_hides_no_pause():
+    def set_back(world):
+        world.wall_s -= 3600
+        world.node_s -= 8
+
+    assert find_pauses(World(), *[run_a_second] * 450, set_back) == [("the node's clock stood still", 8)]
+
+
 def test_late_samples_and_slow_commands_are_no_pause():
     assert find_pauses(World(command_s=40), *[lambda world: world.advance(4)] * 100) == []
 
