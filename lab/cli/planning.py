@@ -130,11 +130,14 @@ def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, p
 
 
 def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
-    """Return a notice if nodes cost money only because a token is set."""
-    if not cost.hourly_price or nodes.provider is not None:
+    """Return what a user must know before nodes are rented, and that they are if only a token has decided it."""
+    if not cost.hourly_price or not cost.nodes:
         return []
+    awake = "This machine must stay awake until the run ends: it measures the nodes and deletes them."
+    if nodes.provider is not None:
+        return [awake]
     free = "--host USER@ADDRESS" if preflight.check_system(is_local=True).fix else "--provider local"
-    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `{free}` is free."]
+    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `{free}` is free.", awake]
 
 
 def describe_cost(lab: Lab, cost: Estimate) -> str:

@@ -144,6 +144,13 @@ def test_the_releases_of_the_article(provider, versions):
     assert [cell.version for cell in plan.cells[:4]] == versions
 
 
+@pytest.mark.parametrize("provider", ["", "digitalocean", "local"])
+def test_only_a_run_that_rents_says_that_this_machine_must_stay_awake(cloud, capfd, provider):
+    flags = ["--provider", provider] if provider else []
+    assert main(["plan", "--versions", "v1.37.1", "--quick", *flags]) == 0
+    assert ("must stay awake" in read_output(capfd)) == (provider != "local")
+
+
 @pytest.mark.parametrize(("system", "machine"), [("darwin", "x86_64"), ("linux", "aarch64")])
 def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
     simulate(monkeypatch, system, machine)
