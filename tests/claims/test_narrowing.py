@@ -1,0 +1,84 @@
+"""A claim keeps its stored verdicts if only its range was narrowed."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.claims import history, narrowing
+from lab.claims.language import parse_claims
+from lab.core.model import Environment, Stamp, Verdict
+from lab.results.reading import read
+from lab.results.store import Store
+from tests.captures_helper import cell_of, load
+from tests.git_helper import repository  # noqa: F401
+
+UNUSUAL = "minor in (34, 36, 37) or gate('Other', False)"
+
+
+def write_claim(when, predict="len(pods) > 0"):
+    return f'```yaml\nid: a\nstage: class\ntitle: A\nwhen: "{when}"\npredict: {predict}\nfalsify: len(pods) == 0\n```\n'
+
+
+def measure(folder, when, extra=None):
+    writer = Store(folder / "results").begin(
+        cell=cell_of("v1.37.1"),
+        stage="class",
+        stamp=Stamp(inputs={}),
+        environment=Environment(),
+        run_id="run",
+        quick=False,
+        extra=extra or {},
+        claim_digests=[claim.digest for claim in parse_claims(write_claim(when))],
+    )
+    for name, text in load("v1.37.1", "class").items():
+        writer.save(name, text)
+    return writer.seal()
+
+
+def judge(attempt, folder, text):
+    (folder / "CLAIM.md").write_text(text)
+    (judgement,) = read(attempt, history.read(folder / "CLAIM.md")).judgements
+    return judgement.verdict
+
+
+@pytest.mark.parametrize(
+    ("earlier", "narrower"),
+    [
+        ("minor >= 35", "35 <= minor <= 37"),
+        ("True", "minor == 37"),
+        ("minor > 34", "version == 'v1.37.1'"),
+        ("35 <= minor <= 38", "minor in (36, 37)"),
+        ("minor >= 35", "minor >= 35 and minor < 60"),
+        ("minor >= 35 and gate('A', True)", "minor >= 36 and gate('A', True)"),
+        ("minor >= 35 and gate('A', True)", "minor >= 35 and minor < 38 and gate('A', True)"),
+        ("gate('A', True)", "gate('A', True) and gate('B', True, component='kubelet')"),
+    ],
+)
+def test_only_a_narrowed_claim_keeps_its_verdict_without_git(tmp_path, earlier, narrower):
+    attempt = measure(tmp_path, earlier)
+    assert judge(attempt, tmp_path, write_claim(narrower)) is Verdict.HELD
+    assert judge(attempt, tmp_path, write_claim(narrower, predict="len(pods) > 1")) is Verdict.UNKNOWN
+
+    of_narrower = measure(tmp_path, narrower, {narrowing.RANGES: [narrower]})
+    assert judge(of_narrower, tmp_path, write_claim(earlier)) is Verdict.UNKNOWN
+
+
+def test_a_shifted_range_is_not_narrowed(tmp_path):
+    attempt = measure(tmp_path, "35 <= minor <= 37")
+    assert judge(attempt, tmp_path, write_claim("37 <= minor <= 38")) is Verdict.UNKNOWN
+
+
+def test_an_attempt_knows_any_earlier_range_but_only_its_digest_counts(tmp_path):
+    (tmp_path / "CLAIM.md").write_text(write_claim(UNUSUAL))
+    ranges = narrowing.list_ranges(history.read(tmp_path / "CLAIM.md"), "class")
+    attempt = measure(tmp_path, UNUSUAL, {narrowing.RANGES: ranges})
+    assert judge(attempt, tmp_path, write_claim("minor == 37")) is Verdict.HELD
+
+    wider = replace(attempt, extra={narrowing.RANGES: ["True"]})
+    assert judge(wider, tmp_path, write_claim("minor >= 37")) is Verdict.UNKNOWN
+
+
+def test_git_knows_the_range_that_an_attempt_did_not_record(repository):  # noqa: F811
+    repository.commit(write_claim(UNUSUAL), 1_000_000_000)
+    attempt = measure(repository.folder, UNUSUAL)
+    assert judge(attempt, repository.folder, write_claim("minor == 37")) is Verdict.HELD
