@@ -45,6 +45,8 @@ from lab.experiment.schema import (
 from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
+from lab.experiment.unread import WHAT_IS_READ, describe_unread
+from lab.experiment.variables import list_variables, render_template
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
 from lab.manifest.yaml_values import read_values
 
@@ -93,8 +95,11 @@ class Experiment:
         """Read ``manifests/``; raise UsageError with the name of an invalid file."""
         path = folder / "manifests" / "cases.toml"
         manifests = read_folder(path.parent)
+        misnamed_files = list(find_misnamed(folder))
         if not manifests.pods and not path.exists():
-            hints = "".join(f"; {file} is not read under that name" for file in find_misnamed(folder))
+            unread = [f"{file} is not read under that name" for file in misnamed_files]
+            unread += [*manifests.warnings, *describe_unread(path.parent, misnamed_files)]
+            hints = "".join(f"; {text}" for text in unread)
             raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
         cases = _build_cases(manifests)
         data = read_cases(path) if path.exists() else {}
@@ -106,14 +111,13 @@ class Experiment:
         warnings = list(manifests.warnings)
         warnings += [f"{path}: {warning}" for warning in experiment.warnings]
         misnamed = []
-        for file in find_misnamed(folder):
+        for file in misnamed_files:
             stands_for_cases = file.name.lower().startswith("case") and not path.exists()
             if stands_for_cases and could_change_measurements(file):
                 misnamed.append(f"{file} is not read: rename it to {path}")
             else:
-                warnings.append(
-                    f"{file} is not read: only cases.toml and .yaml, .yml and .json files in manifests/ are"
-                )
+                warnings.append(f"{file} is not read: {WHAT_IS_READ}")
+        warnings += describe_unread(path.parent, {path, *misnamed_files, *experiment._list_used_files()})
         mistakes = dict(manifests.mistakes)
         for name, case in experiment.cases.items():
             if texts := _list_template_mistakes(case):
@@ -178,6 +182,18 @@ class Experiment:
         if folder := find_folder(path):
             return cls.load(folder)
         return replace(cls.load(BUNDLED), results=Path("results"))
+
+    def _list_used_files(self) -> list[Path]:
+        """Return the templates, image archives and program. Loading has rendered every case but the built-in ones."""
+        names = {case.template for case in self.cases.values() if case.template}
+        names.update(template.name for template in TEMPLATES.glob("*.j2"))
+        if self.templates.cache is not None:
+            names.update(str(template.name) for template in self.templates.cache.values())
+        files = [self.folder / "manifests" / name for name in names]
+        files += self.images.values()
+        if self.program:
+            files.append(self.program.path)
+        return files
 
     @property
     def is_fallback(self) -> bool:
@@ -285,13 +301,14 @@ class Experiment:
         return self._render_template(name, case, changes)
 
     def _render_template(self, name: str, case: Case, changes: Mapping[str, Any]) -> str:
-        variables = structs.asdict(case)
-        for key in ("label", "load", "value"):
-            if variables[key] is None:
-                del variables[key]
+        variables = list_variables(case, _choose_command(case, changes))
+        is_idle = variables["command"] == build_command(Load())
+        if "command" in self.templates.globals and is_idle and name not in HELPERS:
+            # The user's variable wins, except over a load, which only the lab's command runs.
+            del variables["command"]
         try:
             template = self.templates.get_template(case.template)
-            text = template.render(variables, command=_choose_command(case, changes))
+            text = render_template(template, variables)
             list(read_values(text))  # It limits nesting and aliases.
             document = yaml.load(text, Loader=yaml.CSafeLoader)
         except Exception as error:
