@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from lab.claims import history
+from lab.claims import history, narrowing
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import QUICK_RUN, Attempt, Store
 
@@ -78,8 +78,8 @@ def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
 
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
-    later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
-    names = [claim.id for claim in claims.claims if claim.digest in later]
+    later = narrowing.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
+    names = [claim.id for claim in later]
     reasons = []
     if names:
         subject = f"claim {names[0]} is" if len(names) == 1 else f"the claims {', '.join(names)} are"

@@ -7,6 +7,7 @@ import pytest
 from lab.claims import history, narrowing
 from lab.claims.language import parse_claims
 from lab.core.model import Environment, Stamp, Verdict
+from lab.results.importing import plan_import
 from lab.results.reading import read
 from lab.results.store import Store
 from tests.captures_helper import cell_of, load
@@ -61,6 +62,13 @@ def test_only_a_narrowed_claim_keeps_its_verdict_without_git(tmp_path, earlier, 
 
     of_narrower = measure(tmp_path, narrower, {narrowing.RANGES: [narrower]})
     assert judge(of_narrower, tmp_path, write_claim(earlier)) is Verdict.UNKNOWN
+
+
+@pytest.mark.parametrize(("when", "is_counted"), [("35 <= minor <= 37", True), ("minor >= 34", False)])
+def test_an_imported_attempt_counts_for_a_narrowed_claim(tmp_path, when, is_counted):
+    file = history.ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=parse_claims(write_claim(when)), state="clean")
+    (offer,) = plan_import([measure(tmp_path, "minor >= 35")], [], file)
+    assert offer.attempt.is_counted is is_counted
 
 
 def test_a_shifted_range_is_not_narrowed(tmp_path):
