@@ -20,7 +20,10 @@ ROOT = Path(__file__).resolve().parent.parent
 # For each area: its modules with the functions to mutate, and the tests to run. `ǁ` is mutmut's separator for methods.
 AREAS = {
     "claims": (
-        {f"lab.claims.{name}": ["*"] for name in ("judge", "language", "expressions", "operands", "hidden", "history")},
+        {
+            f"lab.claims.{name}": ["*"]
+            for name in ("judge", "language", "expressions", "operands", "hidden", "history", "narrowing")
+        },
         ["tests/claims"],
     ),
     "stamps": (

@@ -41,7 +41,7 @@ def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_curre
     # Two attempts that start in the same millisecond count as copies.
     measured(local.root, (), "2026-01-01T00:00:00.000+00:00")
     remote = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
-    file = ClaimFile(path=None, text="", claims=claims(), state="clean")
+    file = ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=claims(), state="clean")
 
     import_results(tmp_path / "there", local, file, "run")
     _, added = local.attempts()
