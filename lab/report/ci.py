@@ -37,7 +37,8 @@ def render_junit(analyses: Sequence[Analysis], lost: Sequence[tuple[Cell, str]] 
 
     FALSIFIED is a failure and UNKNOWN an error. MISSED passes with a note, so that precise predictions are not
     penalised. Claims that do not apply or were not measured are skipped. A stage is an error of its own if it failed,
-    if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store.
+    if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store. What would fail
+    in the reference is skipped.
     """
     suites: dict[str, _Suite] = {}
     for analysis in analyses:
@@ -69,9 +70,14 @@ def _add_analysis(suites: dict[str, _Suite], analysis: Analysis, suffix: str) ->
             if comparison.changes:
                 message = f"changed since it was measured: {', '.join(comparison.changes)}"
                 cases[stage, "inputs are current"] = _Result("error", message)
-            note = f"\n{REFERENCE_NOTE}" if attempt.is_reference else ""
-            for key, result in cases.items():
-                suites[attempt.cell.name + suffix][key] = result._replace(text=result.text + note)
+            if attempt.is_reference:
+                cases = {key: _mark_as_reference(result) for key, result in cases.items()}
+            suites[attempt.cell.name + suffix].update(cases)
+
+
+def _mark_as_reference(result: _Result) -> _Result:
+    element = "skipped" if result.element in ("failure", "error") else result.element
+    return _Result(element, f"{result.text}\n{REFERENCE_NOTE}")
 
 
 def _build_cases(attempt: Reading, analysis: Analysis) -> _Suite:
@@ -99,8 +105,9 @@ def _build_suite(name: str, cases: _Suite) -> ElementTree.Element:
     for (stage, title), result in cases.items():
         case = ElementTree.SubElement(suite, "testcase", classname=f"{name}.{stage}", name=title)
         child = ElementTree.SubElement(case, result.element)
+        text = _NOT_XML.sub("�", result.text)
         if result.element == "skipped":
-            child.set("message", result.text)
+            child.set("message", text)
         else:
-            child.text = _NOT_XML.sub("�", result.text)
+            child.text = text
     return suite
