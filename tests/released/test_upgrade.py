@@ -15,9 +15,9 @@ from lab.results.store import Store
 from tests import bundled_results
 from tests.conftest import ROOT
 
-EARLIER = ("784077fe", "a5d59e55")
+EARLIER = ("784077fe", "a5d59e55", "f0ac0366")
 RUN = "20261227T000000Z-0000"
-"""Between the runs that these two releases ship."""
+"""Newer than the runs of some of these releases, and older than those of others."""
 ENVIRONMENT = {
     "PATH": os.environ["PATH"],
     "GIT_CONFIG_NOSYSTEM": "1",
@@ -25,15 +25,14 @@ ENVIRONMENT = {
     **{f"GIT_{role}_EMAIL": "t@example.org" for role in ("AUTHOR", "COMMITTER")},
 }
 
-COMMIT = "git add results && git commit -qm 'My run'"
+COMMIT = "git add -A && git commit -qm 'My run'"
 USES = {
     "untracked": "",
     "committed": COMMIT,
     "staged after a commit": "git commit -q --allow-empty -m Mine && git add results",
-    "with edited notes": "echo 'My note.' | cat - results/notes.md >edited && mv edited results/notes.md",
-    # The tests of the previous release ask for this.
-    "instead of the bundled attempts": f"git rm -qr results/upstream-v1.34.12 results/upstream-v1.37.1 && {COMMIT}",
+    "instead of the bundled attempts": f"git rm -qr 'results/*upstream-v1.34.12/*' && {COMMIT}",
 }
+EDITED = ("results/notes.md", "manifests/cases.toml", "experiments/memory-qos/CLAIM.md")
 
 
 def run_shell(script, folder):
@@ -44,12 +43,12 @@ def run_shell(script, folder):
 
 @pytest.fixture(params=EARLIER)
 def clone(tmp_path, request):
-    """A clone of an earlier release. Its origin has the last commit that changed the reference."""
+    """A clone of an earlier release. Its origin has the current commit."""
     release_before = request.param
     argv = ["git", "cat-file", "-e", release_before]
     if subprocess.run(argv, cwd=ROOT, env=ENVIRONMENT, capture_output=True).returncode:
         pytest.skip("needs the Git history")
-    release = run_shell("git log -1 --format=%H -- results/_reference", ROOT).strip()
+    release = run_shell("git rev-parse HEAD", ROOT).strip()
     run_shell(f"git clone -q --bare --shared '{ROOT}' origin && git -C origin branch -f release {release}", tmp_path)
     run_shell("git clone -q --shared -n -b release origin clone", tmp_path)
     run_shell(f"git -C clone reset -q --hard {release_before}", tmp_path)
@@ -97,8 +96,9 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     own = store_full_run(clone)
     before = select_own(read_with_its_own_release(clone))
     run_shell(use, clone)
-    removed = max(clone.glob("results/upstream-v1.36.5/cpu/0*"))
-    (removed / ".DS_Store").touch()
+    removed = list(clone.glob("results/upstream-v1.36.5/cpu/0*"))
+    for folder in removed:
+        (folder / ".DS_Store").touch()
 
     upgrade(clone)
 
@@ -107,7 +107,41 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     stored = {attempt.place for attempt in Store(clone / "results").attempts()}
     assert stored == {attempt.place for attempt in [*own, *bundled_results.list_attempts()]}
     assert main(["summary", "--check", str(clone)]) == 0
-    assert f"cpu/{removed.name}: it has none of the files of an attempt" in " ".join(capfd.readouterr().err.split())
+    assert " ".join(capfd.readouterr().err.split()).count("it has none of the files of an attempt") == len(removed)
+
+
+def read_files(folder):
+    return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def measure_instead_of_the_shipped(results):
+    """Empty the folder, and store an attempt under the name of a shipped one. Most of their files are equal."""
+    shipped = Store(results).attempts()[0]
+    own = Store(results.with_name("new")).adopt(replace(shipped, is_reference=False), RUN)
+    shutil.rmtree(results)
+    results.with_name("new").rename(results)
+    return (results / own.place).rename(results / shipped.place)
+
+
+@pytest.mark.parametrize("use", ["", COMMIT], ids=["untracked", "committed"])
+def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
+    folders = [clone / "experiments" / name / "results" for name in ("memory-qos", "startup-probe")]
+    attempts = [read_files(measure_instead_of_the_shipped(results)) for results in folders]
+    added = ("results/_smoke/log.txt", f"results/_runs/{RUN}/cell.json", "experiments/mine/results/summary.md")
+    for name in (*added, *EDITED):
+        path = clone / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("# Mine\n" + (path.read_text() if name in EDITED else ""))
+    run_shell(use, clone)
+
+    upgrade(clone)
+
+    for results, files in zip(folders, attempts, strict=True):
+        own = [attempt for attempt in Store(results).attempts() if not attempt.is_reference]
+        assert [read_files(attempt.path) for attempt in own] == [files]
+    for name in (*added, *EDITED):
+        assert (clone / name).read_text().startswith("# Mine\n")
+    assert not run_shell("git diff --name-only '@{upstream}' -- '*/_reference/*'", clone)
 
 
 def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp_path, capfd):
