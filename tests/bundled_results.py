@@ -2,7 +2,7 @@
 
 import shutil
 
-from lab.results.reference import is_in_folder
+from lab.results.reference import FOLDER, is_in_folder
 from lab.results.store import Store
 from tests.conftest import ROOT
 
@@ -29,3 +29,10 @@ def copy_experiment(target):
     shutil.copy(ROOT / "CLAIM.md", target)
     for attempt in list_attempts():
         shutil.copytree(attempt.path, target / attempt.path.relative_to(ROOT))
+
+
+def ship(measured, results):
+    """Turn the attempts in ``measured`` into the reference of ``results``, by giving them a shipped run."""
+    for attempt in Store(measured).attempts():
+        Store(results / FOLDER).adopt(attempt, LAST_RUN)
+        shutil.rmtree(attempt.path)

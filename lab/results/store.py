@@ -140,7 +140,7 @@ class Store:
             "uncountable_reasons": reasons,
             "claim_digests": None if claim_digests is None else sorted(claim_digests),
         }
-        if is_reference:
+        if is_reference and not reference.is_reference(record):
             record[reference.IMPORTED] = True
         return AttemptWriter(folder, record, scratch)
 
@@ -154,7 +154,7 @@ class Store:
     ) -> list[Attempt]:
         """Load the sealed attempts by cell, stage and number, those in the reference's folder last.
 
-        Raise ResultsError if one is corrupt, unless it lies in that folder. A run does not depend on the reference.
+        Raise ResultsError if one is corrupt, unless it is of the reference, on which a run does not depend.
         """
         folders = [folder for folder in self._list_numbered(quick) if not _is_remnant(folder)]
         if stage is not None:
@@ -166,7 +166,7 @@ class Store:
             try:
                 attempts.append(_load(folder))
             except ResultsError as error:
-                if not reference.is_in_folder(folder):
+                if not reference.is_damaged_reference(folder):
                     raise
                 on_damaged_reference(error)
         return attempts
@@ -374,7 +374,7 @@ def _load(path: Path) -> Attempt:
             extra=record["extra"],
             quick=record["smoke"],
             release=record.get("lab", ""),
-            is_reference=reference.is_reference(path, record),
+            is_reference=reference.is_reference(record),
             claim_digests=None if digests is None else frozenset(digests),
             files=files,
             stray_files=stray_files,

@@ -13,6 +13,7 @@ from lab.cli.experiments import jobs, running
 from lab.cli.experiments.__main__ import main as check
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_INTERRUPTED, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, EXIT_USAGE, NodeError
+from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, UNFIXED_TEXTS
 
 NEW = "v1.37.2"
@@ -99,8 +100,7 @@ def test_an_unknown_verdict_is_no_pass(node, runs, capfd):
 
 def test_the_reference_is_measured_again(runs):
     main(["run", "--versions", NEW, "--stages", "class"])
-    Path("results/_reference").mkdir()
-    Path(f"results/upstream-{NEW}").rename(f"results/_reference/upstream-{NEW}")
+    ship(Path("results"), Path("results"))
 
     assert check([NEW]) == EXIT_OK
     assert runs.folders == ["."]

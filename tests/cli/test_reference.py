@@ -8,10 +8,12 @@ from xml.etree import ElementTree
 
 import pytest
 
+from lab.claims import history
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, Stamp
 from lab.experiment import TEMPLATES
 from lab.report.ci import REFERENCE_NOTE
+from lab.results.reference import IMPORTED
 from lab.results.store import Store
 from tests import bundled_results
 from tests.cli.test_run_command import RUN
@@ -131,8 +133,13 @@ def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, 
     assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
 
 
-def test_a_damaged_reference_is_named_and_left_out(clone, capfd):
-    next(clone.glob("results/_reference/upstream-v1.36.5/class/*/raw/pods.json")).write_text("{}")
+@pytest.mark.parametrize(
+    ("folder", "file"),
+    [("results/_reference", "raw/pods.json"), ("results/_reference", "stamp.json"), ("results", "raw/pods.json")],
+)
+def test_a_damaged_reference_is_named_and_left_out(clone, capfd, folder, file):
+    cell = Path("results/_reference/upstream-v1.36.5").rename(f"{folder}/upstream-v1.36.5")
+    next(cell.glob(f"class/*/{file}")).write_text("{}")
     assert "ignoring an attempt of the reference" in lab(capfd, "summary")
     assert "v1.36.5/class" not in lab(capfd, "judge", "--dry-run").partition("warning")[0]
 
@@ -166,14 +173,61 @@ def test_junit_marks_every_test_of_the_reference(clone, capfd):
         cases.write("\n[kubelet]\nmaxPods = 7\n")
     lab(capfd, "summary", "--junit", "claims.xml")
 
-    results = [case[0] for case in ElementTree.parse(clone / "claims.xml").iter("testcase") if case[0].tag != "skipped"]
-    assert {result.tag for result in results} == {"error", "system-out"}
-    assert all(REFERENCE_NOTE in result.text for result in results)
+    report = ElementTree.parse(clone / "claims.xml")
+    assert {case[0].tag for case in report.iter("testcase")} == {"skipped", "system-out"}
+    assert all(REFERENCE_NOTE in result.text for result in report.iter("system-out"))
+    outdated = report.find(".//testcase[@name='inputs are current']/skipped")
+    assert REFERENCE_NOTE in outdated.get("message")
+
+
+@pytest.mark.parametrize("refutes", [False, True])
+def test_only_the_users_attempts_can_fail_a_junit_report(clone, capfd, refutes):
+    claim = "id: mine\nstage: class\ntitle: Mine\nwhen: minor > 0\npredict: minor > 0\nfalsify: minor < 0"
+    with (clone / "CLAIM.md").open("a") as file:
+        file.write(f"\n```yaml\n{claim}\n```\n")
+    digests = [claim.digest for claim in history.read(clone / "CLAIM.md").claims]
+    measure("v1.34.12", claim_digests=digests, refutes=refutes)
+
+    lab(capfd, "summary", "--junit", "claims.xml")
+
+    report = ElementTree.parse(clone / "claims.xml")
+    suites = report.iter("testsuite")
+    failed = [suite.get("name") for suite in suites if (suite.get("failures"), suite.get("errors")) != ("0", "0")]
+    assert failed == (["upstream-v1.34.12"] if refutes else [])
+    assert len(report.findall(".//testcase[@name='mine']/skipped")) == 5
+
+
+def list_owners(capfd, *flags):
+    capfd.readouterr()
+    assert main(["summary", "--json", *flags]) == EXIT_OK
+    return {(verdict["run"] == "mine", verdict["reference"]) for verdict in json.loads(capfd.readouterr().out)}
+
+
+def test_a_copy_of_the_reference_is_not_the_users(clone, capfd):
+    shutil.copytree("results/_reference", "baseline")
+    assert list_owners(capfd, ".", "--results", "baseline") == {(False, True)}
+    assert list_owners(capfd, ".", "--results", "new", "--add", "baseline") == {(False, True)}
+    assert not any(IMPORTED in stamp.read_text() for stamp in clone.glob("new/*/*/*/stamp.json"))
+
+
+def test_a_users_run_in_the_references_folder_is_theirs(clone, capfd):
+    own = measure("v1.37.1", results="results/_reference")
+    assert list_owners(capfd) == {(True, False), (False, True)}
+
+    (own.path / "raw/pods.json").write_text("{}")
+    assert "changed since it was stored" in lab(capfd, "summary", code=EXIT_RESULTS)
+
+
+def test_an_import_that_an_earlier_release_marked_stays_of_the_reference(clone, capfd):
+    marked = measure("v1.37.1", results="old", is_reference=True)
+    assert json.loads((marked.path / "stamp.json").read_text())["copy_of_shipped"] is True
+    assert list_owners(capfd, "--add", "old") == {(True, True), (False, True)}
 
 
 def test_the_retry_does_not_fill_a_failed_version_from_the_reference(experiment, node, capfd):
     both = [*RUN, "--versions", "v1.37.2"]
-    assert main([*both, "--results", "results/_reference"]) == EXIT_OK
+    assert main([*both, "--results", "measured"]) == EXIT_OK
+    bundled_results.ship(Path("measured"), Path("results"))
     fail_to_install(node, "v1.37.2")
 
     assert "--missing" not in lab(capfd, *both, code=EXIT_NODE).partition("Next:")[2]

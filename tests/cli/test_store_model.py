@@ -24,6 +24,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.report.ci import REFERENCE_NOTE
 from lab.results.store import Store
+from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT
 
@@ -126,8 +127,7 @@ class Team(RuleBasedStateMachine):
         origin = self.root / "origin"
         shutil.rmtree(origin / "results", ignore_errors=True)
         runs = [self.run(origin, version, "none", reps, "--results", self.root / "new") for version in VERSIONS]
-        shutil.move(self.root / "new", origin / "results/_reference")
-        (origin / "results/_reference/summary.md").unlink()
+        ship(self.root / "new", origin / "results")
         self.lab("summary", origin)
         shell(COMMIT, origin)
         self.releases.append({replace(attempt, is_reference=True) for _, attempt in runs})

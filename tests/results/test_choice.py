@@ -21,7 +21,7 @@ def lab(make_lab):  # noqa: F811
 
 
 def ship(lab, *arguments, **changes):
-    return measure(replace(lab, store=Store(lab.store.root / "_reference")), *arguments, **changes)
+    return measure(replace(lab, store=Store(lab.store.root / "_reference")), *arguments, run_id=SHIPPED_RUN, **changes)
 
 
 def list_chosen(lab):

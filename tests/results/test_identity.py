@@ -69,8 +69,9 @@ def measure(lab, cell=NEW, *, stage=CLASS, inputs=(), raw=(), day=1, **changes):
         "extra": {SOURCES: lab.experiment.source_digest, REVISION: CURRENT},
         "started": f"2026-01-{day:02d}T00:00:00+00:00",
         "quick": False,
+        "run_id": "run",
     }
-    writer = lab.store.begin(cell=cell, stage=stage.name, run_id="run", **arguments | changes)
+    writer = lab.store.begin(cell=cell, stage=stage.name, **arguments | changes)
     for name, text in dict(raw).items():
         writer.save(name, text)
     return writer.seal()

@@ -15,6 +15,7 @@ from lab.claims.reads import list_reads
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
 from lab.results.reading import read
+from lab.results.reference import is_in_folder, read_shipped_runs
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
 from tests import bundled_results
@@ -84,6 +85,14 @@ def list_tracked(pattern: str) -> set[Path]:
         pytest.skip("needs a Git checkout")
     names = subprocess.check_output(["git", "ls-files", "-z", pattern], cwd=ROOT, text=True, timeout=60)
     return {ROOT / name for name in names.split("\0") if name}
+
+
+def test_the_list_of_shipped_runs_is_complete():
+    stamps = list_tracked("results/*/stamp.json") | list_tracked("experiments/*/stamp.json")
+    runs = {json.loads(stamp.read_text())["run"] for stamp in stamps if is_in_folder(stamp.parent)}
+    missing = sorted(runs - read_shipped_runs())
+    assert bundled_results.LAST_RUN in runs
+    assert not missing, f"add to lab/results/shipped_runs.txt: {' '.join(missing)}"
 
 
 def test_no_bundled_attempt_is_superseded(bundled):
