@@ -157,7 +157,18 @@ lab scan --helm shop -f -
 lab scan . --render --strict --exclude vendor/ --exclude '*.go'
 lab why . --render --exclude vendor/
 """
-DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE + RELEASE_0_8_0
+RELEASE_0_9_0 = """\
+lab bisect my-question v1.34.4 v1.37.2 --provider local
+lab fetch 1.37
+lab run --versions v1.37.1 --stage class --provider local
+lab run experiments/startup-probe --versions v1.37.1,v1.38.0-rc.0 --provider local
+lab run my-question --path 1.36,1.37,1.36 --provider local
+lab run my-question --versions 1.36,1.37 --provider local
+lab run my-question --versions 1.37 --path PodLevelResources=on,off,on --provider local
+lab run my-question --versions 1.37 --quick --provider local
+lab scan --helm CHART -f FILE
+"""
+DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE + RELEASE_0_8_0 + RELEASE_0_9_0
 GONE = """\
 lab demo
 lab diff results article --html diff.html
