@@ -1,0 +1,79 @@
+"""`lab`, with droplets that replay stored output of local nodes: ``python -m tests.e2e.replayed_droplets run ...``.
+
+What the fake k3s measures never counts as a result, so a test of the commands that follow a run needs this instead.
+The account, the plan, the node's lifecycle and the store are the lab's own; only what happens over SSH is replaced.
+The processes of the cells import this module too, so it patches the lab when it is imported.
+"""
+
+import sys
+from contextlib import nullcontext
+
+from lab.cli.main import main
+from lab.core.model import Environment
+from lab.core.version import Version
+from lab.kubernetes.contract import Cluster
+from lab.kubernetes.k3s import K3s
+from lab.kubernetes.kubectl import Kubectl
+from lab.nodes.digitalocean import firewall, provider, resources
+from lab.results.store import Store
+from lab.runner import attempt, monitor
+from tests.captures_helper import ROOT
+
+CPU_FROM = {"v1.34.12": "v1.35.12", "v1.37.1": "v1.38.0-rc.0"}
+"""A droplet gets the CPU windows of a version that behaves alike, so that its numbers differ from its reference."""
+ABOUT_THE_NODE = (
+    "apiserver-version.json",
+    "binaries.json",
+    "configz.json",
+    "gates-apiserver.txt",
+    "gates-kubelet.txt",
+    "node-facts.txt",
+)
+
+
+def find_reference(version, stage):
+    attempts = Store(ROOT / "results/_reference").attempts(stage=stage)
+    return max((found for found in attempts if found.cell.label == version), key=lambda found: found.started)
+
+
+def install(self, node, cell, kubelet, **options):
+    version = Version.parse(cell.version).plain
+    stored = find_reference(version, "class")
+    raw = stored.raw()
+    facts = {"provider": node.provider, "engine": node.facts["engine"], "control_plane": "in the k3s process"}
+    shown = {"kernel": "6.8.0-71-generic", "cpu_model": "DO-Regular", "image": node.facts["image"], "k3s": cell.version}
+    return Cluster(
+        node=node,
+        cell=cell,
+        kubectl=Kubectl(host=node.host, argv=(), kubeconfig=""),
+        kubelet_unit="k3s",
+        credentials_folder="",
+        environment=Environment(must_agree=stored.environment.must_agree | facts, shown=shown),
+        texts={name: raw[name].replace(version, cell.version) for name in ABOUT_THE_NODE},
+        swap=None,
+        check_node=lambda experiment, is_fresh=False: None,
+        check_processes=lambda force=False: None,
+        has_stopped_process=lambda: False,
+    )
+
+
+def collect(stage, context, lab):
+    version = Version.parse(context.cluster.cell.version).plain
+    if stage.name == "cpu":
+        version = CPU_FROM[version]
+    for name, text in find_reference(version, stage.name).raw().items():
+        if name not in ABOUT_THE_NODE:
+            context.save(name, text)
+
+
+firewall._detect_public_ip = lambda: "127.0.0.1"
+provider.POLL_S = resources.POLL_S = 0.01
+provider._wait_for_ssh = lambda host, allowed: None
+provider._detect_engine = lambda host: "kvm"
+provider._set_up = lambda host, files: None
+K3s.install = install
+monitor.watch = lambda stage, context: nullcontext()
+attempt._collect_and_check = collect
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

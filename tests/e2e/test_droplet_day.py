@@ -1,0 +1,116 @@
+"""The README's commands for droplets on the mock API, and then the commands that read their results.
+
+The droplets replay stored output, so no node boots. test_k3s_machines.py has the runs that install the fake k3s.
+"""
+
+import csv
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from xml.etree import ElementTree
+
+import pytest
+
+from lab.cli.main import main
+from tests import bundled_results
+from tests.conftest import ROOT
+from tests.e2e.machines import publish_fake_k3s
+from tests.git_helper import Repository
+from tests.nodes.cloud import TOKEN, Cloud, serving
+from tests.platform_helper import simulate
+
+VERSIONS = ("v1.34.12", "v1.37.1")
+LABELS = [f"{version}+k3s1" for version in VERSIONS]
+CELLS = [f"k3s-{label}" for label in LABELS]
+RATIO = "CPU against the first pod"
+
+
+def read_readme_commands():
+    """Return the README's commands from the one that sets the token up to the summary."""
+    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
+    first = next(index for index, block in enumerate(blocks) if "DIGITALOCEAN_TOKEN" in block)
+    return "".join(blocks[first : blocks.index("lab summary\n") + 1])
+
+
+@pytest.fixture
+def clone(tmp_path, monkeypatch):
+    """The bundled experiment with the reference of the two versions. It is also the working directory."""
+    folder = tmp_path / "clone"
+    bundled_results.copy_experiment(folder)
+    shutil.copy(ROOT / "results/published.toml", folder / "results")
+    for cell in folder.glob("results/_reference/*"):
+        if cell.name.removeprefix("upstream-") not in VERSIONS:
+            shutil.rmtree(cell)
+    Repository(folder).squash(1_700_000_000)
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    return folder
+
+
+def run_in_shell(commands, api, home):
+    """Run commands in one shell of a simulated Mac, which can have no local nodes. Return their standard output."""
+    (home / "artifacts").mkdir()
+    env = {name: value for name, value in os.environ.items() if not name.startswith("DIGITALOCEAN_")}
+    env |= simulate("mac") | {"HOME": str(home), "LAB_DIGITALOCEAN_API": api}
+    env["LAB_ARTIFACTS"] = str(publish_fake_k3s(home / "artifacts", *VERSIONS))
+    lab = f'lab() {{ {shlex.quote(sys.executable)} -m tests.e2e.replayed_droplets "$@"; }}\n'
+    script = lab + commands.replace("your-token", TOKEN)
+    result = subprocess.run(["bash", "-ec", script], env=env, capture_output=True, encoding="utf-8", check=False)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def find_ratios(diff):
+    return {tuple(row["cells"]): (row["a"], row["b"]) for row in diff["values"] if row["quantity"] == RATIO}
+
+
+def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_first(clone, tmp_path, capfd):
+    def lab(*arguments):
+        capfd.readouterr()
+        assert main(list(arguments)) == 0
+        return capfd.readouterr().out
+
+    cloud = Cloud()
+    with serving(cloud) as api:
+        printed = run_in_shell(read_readme_commands(), api, tmp_path)
+
+    assert [call[:2] for call in cloud.calls].count(("POST", "droplets")) >= 3
+    assert not any(cloud.resources.values())
+    assert cloud.against_description == []
+
+    lab("export", "values.csv")
+    with (clone / "values.csv").open() as file:
+        rows = [row for row in csv.DictReader(file) if row["quantity"] == RATIO]
+    assert [row["cell"] for row in rows] == [*CELLS, *(f"upstream-{version}" for version in VERSIONS)]
+    assert [row["reference"] for row in rows] == ["false", "false", "true", "true"]
+    ratios = [float(row["value"]) for row in rows]
+    affected, fixed, *_ = ratios
+    percentages = [f"{ratio:.0%}" for ratio in ratios]
+    assert len(set(percentages)) == 4, "the test cannot tell the droplets from the reference"
+
+    verdicts = json.loads(lab("summary", "--html", "page.html", "--junit", "claims.xml", "--json"))
+    own = [verdict for verdict in verdicts if not verdict["reference"]]
+    assert verdicts[: len(own)] == own
+    runs = {(verdict["cell"], verdict["stage"]): verdict["run"] for verdict in own}
+    assert [place for place, run in runs.items() if run != own[0]["run"]] == [(LABELS[1], "cpu")]
+
+    pages = [(clone / name).read_text() for name in ("results/summary.md", "page.html")]
+    for text in (printed, *pages, lab("diff", *VERSIONS, "-o", "markdown")):
+        assert re.findall(r"[❌✅✗✓] (\d+%)", text)[:2] == percentages[:2]
+    suites = ElementTree.parse(clone / "claims.xml").iter("testsuite")
+    assert [suite.get("name") for suite in suites][:2] == CELLS
+
+    between = json.loads(lab("diff", *VERSIONS, "--json"))
+    assert between["result"].startswith(f"From {LABELS[0]} to {LABELS[1]}: 4 better")
+    assert list(find_ratios(between).values()) == [([affected], [fixed])]
+    with_article = json.loads(lab("diff", "results/published.toml", "results", "--json"))
+    assert find_ratios(with_article)["1.34",][1] == [affected]
+    assert not any(row["reference"][1] for row in with_article["values"])
+
+    judged = lab("judge")
+    assert judged.rindex("k3s-v1") < judged.index("upstream-v1")
+    assert "18 claims" in " ".join(judged.partition("Reference results")[0].split())
