@@ -9,6 +9,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
 from lab.kubernetes.releases import KUBERNETES_COMPONENTS
 from lab.results.store import Store
+from tests.bundled_results import ship
 from tests.cli.conftest import UNFIXED_TEXTS
 
 GATE = "MemoryQoS=true"
@@ -25,7 +26,8 @@ def lab(experiment, node, capfd):
         output = capfd.readouterr()
         return " ".join(output.err.split()) if code else output.out
 
-    run(*name_run("v1.37.0,v1.37.1"), "--results", "results/_reference")
+    run(*name_run("v1.37.0,v1.37.1"), "--results", "measured")
+    ship(experiment.folder / "measured", experiment.folder / "results")
     return run
 
 
