@@ -33,11 +33,9 @@ def lab(experiment, node, capfd):
 
 @pytest.fixture
 def droplets(node, monkeypatch):
-    """Nodes that are not local, and so run k3s."""
-    monkeypatch.setattr("lab.cli.provider_options.NodeFlags.choose", lambda self: node)
+    """Nodes that run k3s. They count as local ones, whose processes start faster."""
     node.name = "digitalocean"
-    node.is_local = False
-    monkeypatch.setattr("lab.cli.provider_options.NodeFlags.options", lambda *_, **__: node.options)
+    monkeypatch.setattr("lab.runner.validation.choose_distro", lambda *_: "k3s")
 
 
 def name_run(versions):
