@@ -8,10 +8,12 @@ from pathlib import Path
 from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
-from lab.experiment import Experiment
-from lab.results.choice import choose, explain_other_inputs, format_attempt, get_choice_key
-from lab.results.identity.stored import list_changes
+from lab.experiment import HELPERS, Experiment
+from lab.results.choice import choose, explain_other_inputs, format_attempt, get_choice_key, get_facts
+from lab.results.contrast import combine, contrast, list_doubts
+from lab.results.identity.stored import identify, list_changes
 from lab.results.importing import Offer, count_offers, plan_import, store_offers
+from lab.results.reading import read
 from lab.results.store import Attempt, Store
 from lab.terminal import console
 
@@ -29,15 +31,35 @@ def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
         if not attempts:
             raise UsageError(f"--add {folder}: no results found")
         reader.check_offered(folder, attempts)
+        if all(_is_of_other_experiment(attempt, reader) for attempt in attempts):
+            raise ResultsError(
+                f"--add changed nothing: {folder} has results of another experiment. They record no claim and no pod "
+                f"of {reader.experiment.folder}. Name their experiment, as in `lab summary FOLDER --add {folder}`"
+            )
         offered += attempts
     known = _list_all(store)
     offers = plan_import(offered, known, reader.claims)
     new = [offer.attempt for offer in offers if offer.is_new]
     if problems := _list_problems(known, new, reader.experiment):
         raise ResultsError("\n".join(["--add changed nothing. With these attempts:", *problems, *_REMEDIES]))
-    store_offers(offers, store)
+    stored = store_offers(offers, store)
     _report(offers, known)
     _report_replacements(known, new, reader.experiment)
+    _report_contrast(known, stored, reader)
+
+
+def _is_of_other_experiment(attempt: Attempt, reader: Reader) -> bool:
+    """Return whether an attempt records none of the experiment's claims and none of its pods."""
+    experiment = reader.experiment
+    claims = {claim.digest for claim in reader.claims.claims}
+    if experiment.load_error or claims.intersection(attempt.claim_digests or ()):
+        return False
+    if identify(attempt, experiment).experiment_error:
+        # The experiment has no settings for this stage.
+        return True
+    helpers = {f"manifest/{name}" for name in HELPERS}
+    manifests = {name for name in attempt.stamp.inputs if name.startswith("manifest/")} - helpers
+    return manifests <= set(list_changes(attempt, experiment))
 
 
 def _list_all(store: Store) -> list[Attempt]:
@@ -73,6 +95,25 @@ def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], exper
     valid = [attempt for attempt in new if attempt.is_counted and not attempt.is_reference]
     if older := sum(get_choice_key(attempt) in keys for attempt in valid):
         console.note(f"--add: {count(older, 'added attempt')} older than yours, and in no table.")
+
+
+def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader: Reader) -> None:
+    """Say how the added attempts that reports show differ from the user's earlier ones of their stages."""
+    experiment = reader.experiment
+    before = _choose_own(known, experiment)
+    contrasts = []
+    for attempt in _choose_own([*known, *stored], experiment):
+        if attempt not in stored:
+            continue
+        added = read(attempt, reader.claims)
+        peers = [peer for peer in before if peer.stage == attempt.stage]
+        peers.sort(key=lambda peer: (get_facts(peer) != get_facts(added), peer.cell != added.cell))
+        contrasts.append(contrast(read(peers[0], reader.claims), added, experiment) if peers else list_doubts(added))
+    combined = combine(contrasts)
+    if differences := combined.list_differences():
+        console.note(f"--add: your attempts and the added ones differ in {', '.join(differences)}.")
+    for text in (*combined.disturbances, *combined.warnings):
+        console.warn(text)
 
 
 def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:

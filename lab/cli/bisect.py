@@ -194,7 +194,7 @@ class _Judge:
 
     def warn_about_software(self, before: Cell, after: Cell) -> None:
         """Warn if more than Kubernetes differs between two judged releases."""
-        from lab.report.selection import get_software
+        from lab.results.contrast import get_software
 
         old = get_software(self._judged[before])
         new = get_software(self._judged[after])

@@ -189,7 +189,7 @@ def diff(
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
     try:
         sides = load_sides(names, store.root, read)
-        differences = comparison.compare(*sides)
+        differences = comparison.compare(sides[0], sides[1], experiment)
     except UsageError as error:
         reasons = [text for text in (str(error), _mention_quick(store)) if text]
         raise UsageError("; ".join(reasons)) from error

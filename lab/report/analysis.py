@@ -155,9 +155,12 @@ class Analysis:
         return {claim: judgements for claim, judgements in by_claim.items() if judgements}
 
     def collect_headlines(self) -> dict[str, list[str]]:
-        """Return the headlines that the results support, by stage."""
+        """Return the headlines that the results support, by stage. Beside current results, only those count."""
+        current = [stage for stage, table in self.group.comparisons.items() if not table.changes]
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
+            if current and claim.stage not in current:
+                continue
             if headline := self.write_headline(claim):
                 by_stage.setdefault(claim.stage, []).append(headline)
         return by_stage

@@ -7,19 +7,20 @@ matched exactly, or else by minor version and feature gates. Two single cells ar
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product
 from statistics import median
 from typing import NamedTuple
 
+from lab.core.formatting import count
 from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, Cell, UsageError
+from lab.experiment import Experiment
 from lab.report.analysis import format_value
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
 from lab.report.versions import REFERENCE
-from lab.results.identity import node_setup
-from lab.results.identity.compare import compare as compare_identities
+from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
@@ -98,8 +99,7 @@ class Diff:
     b: Side
     effects: Sequence[EffectPair]
     rows: Sequence[Quantity]
-    software: Sequence[str] = ()
-    stamp_differences: Sequence[str] = ()
+    contrast: Contrast
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -142,16 +142,6 @@ class Diff:
             sentences += [f"{side.name}: {origin}." for origin in side.origins]
         return sentences
 
-    def inputs(self) -> list[str]:
-        """List the inputs that both sides record with different values."""
-        inputs = []
-        for name, old in self.a.inputs.items():
-            new = self.b.inputs.get(name, old)
-            if new != old:
-                inputs.append(f"{name} ({old[:40]} / {new[:40]})")
-        # The lab's own kernel is both software and a part of the node setup.
-        return list(dict.fromkeys([*self.software, *inputs, *self.stamp_differences]))
-
     def as_json(self) -> JSON:
         """Return the JSON representation, including all data points."""
         return {
@@ -159,7 +149,10 @@ class Diff:
             "b": self.b.name,
             "result": self.summarize(),
             "origins": self.list_origins(),
-            "inputs_that_differ": self.inputs(),
+            "inputs_that_differ": self.contrast.list_differences(),
+            "comparable": self.contrast.is_comparable,
+            "disturbances": self.contrast.disturbances,
+            "warnings": self.contrast.warnings,
             "effects": [effect.as_json() for effect in self.effects],
             "values": [row.as_json() for row in self.rows],
         }
@@ -170,7 +163,7 @@ def _is_filler(value: tuple[bool, bool], whole: tuple[bool, bool]) -> bool:
     return any(is_reference and not is_whole for is_reference, is_whole in zip(value, whole, strict=True))
 
 
-def compare(a: Side, b: Side) -> Diff:
+def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
     """Compare the quantities of both sides. Raise UsageError if no cells match."""
     pairs = _pair_cells(a.cells, b.cells)
     if not pairs:
@@ -181,8 +174,7 @@ def compare(a: Side, b: Side) -> Diff:
         b=b,
         effects=_pair_effects(pairs, labels),
         rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
-        software=_list_software_differences(pairs),
-        stamp_differences=_list_stamp_differences(pairs),
+        contrast=_contrast_sides(a, b, pairs, experiment),
     )
 
 
@@ -239,21 +231,24 @@ def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:
     return {key: position for position, key in enumerate(keys)}
 
 
-def _list_software_differences(pairs: Sequence[Pair]) -> list[str]:
-    differences = set()
+def _contrast_sides(a: Side, b: Side, pairs: Sequence[Pair], experiment: Experiment) -> Contrast:
+    if a.is_published or b.is_published:
+        return _contrast_with_published(a, b, pairs)
+    contrasts = []
     for left, right in pairs:
-        for (stage, name), old in left.software.items():
-            new = right.software.get((stage, name), old)
-            if new != old:
-                differences.add(f"{name} ({old} / {new})")
-    return sorted(differences)
+        for stage, attempt in left.attempts.items():
+            if stage in right.attempts:
+                contrasts.append(contrast(attempt, right.attempts[stage], experiment))
+    return combine(contrasts)
 
 
-def _list_stamp_differences(pairs: Sequence[Pair]) -> list[str]:
-    differences: list[str] = []
+def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair]) -> Contrast:
+    """A published file has no attempts, and names only some of its inputs."""
+    known = [name for name in a.inputs if name in b.inputs]
+    contrasts = [Contrast(inputs=tuple(format_changes(a.inputs, b.inputs, known)))]
     for left, right in pairs:
-        differences.extend(_describe_stamps(left, right))
-    return list(dict.fromkeys(differences))
+        contrasts += map(list_doubts, [*left.attempts.values(), *right.attempts.values()])
+    return combine(contrasts)
 
 
 def _pair_cells(a: Sequence[CellResults], b: Sequence[CellResults]) -> list[Pair]:
@@ -309,22 +304,6 @@ def _drop_repeated(rows: Sequence[Quantity]) -> list[Quantity]:
     return kept
 
 
-def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
-    """Yield the differences other than parameters and facts, which are listed with their values."""
-    for stage in left.identities:
-        if stage not in right.identities:
-            continue
-        old = left.identities[stage]
-        new = right.identities[stage]
-        difference = compare_identities(old, new)
-        yield from node_setup.format_differences(old.setup, new.setup)
-        for name in difference.inputs:
-            if not name.startswith("param/"):
-                yield f"{stage} {name}"
-        if difference.release:
-            yield f"{stage}: the release of the lab"
-
-
 def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
     return cell.minor, cell.changes
 
@@ -378,18 +357,18 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
             effects.append([effect.label, effect.version, old, new])
     paragraphs = [f"## {escape(diff.summarize())}", *map(escape, diff.list_origins())]
     paragraphs.append(_format_table(diff, ["What happens"], effects))
-    if inputs := diff.inputs():
+    if inputs := diff.contrast.list_differences():
         names = escape(", ".join(inputs))
         paragraphs.append(f"These inputs differ and may affect the results: {names}.")
+    paragraphs += [escape(f"Warning: {text}.") for text in (*diff.contrast.disturbances, *diff.contrast.warnings)]
     for stage, rows in _collect_changed_rows(diff, labels).items():
         paragraphs += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
     if missing := [row for row in diff.rows if row.change == "missing"]:
         lines = _describe_missing(diff, missing, labels)
         paragraphs += ["### Measured on one side only", bullets(lines)]
-    paragraphs.append(
-        f"{diff.count('same')} values are the same; {diff.count('slight')} measurements differ by "
-        f"less than {SLIGHT:.0%} or are within run-to-run variation."
-    )
+    same = count(diff.count("same"), "value")
+    slight = count(diff.count("slight"), "measurement")
+    paragraphs.append(f"The same on both sides: {same}. Within {SLIGHT:.0%} or within run-to-run variation: {slight}.")
     return "\n\n".join(paragraph for paragraph in paragraphs if paragraph) + "\n"
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import zip_longest
+from itertools import chain, zip_longest
 
 from lab.core.formatting import count, group_pairs
 from lab.core.model import Cell, ResultsError
@@ -29,11 +29,6 @@ from lab.results.identity.revisions import Change, mark_changes
 from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import Reading
 from lab.results.store import QUICK_RUN, Attempt
-
-NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
-"""These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
-UNDER_TEST = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
-"""The other recorded facts. They describe the release of Kubernetes, which is meant to differ between columns."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,6 +106,11 @@ class Group:
         return any(attempt.is_reference for attempt in self.attempts)
 
     @property
+    def is_current(self) -> bool:
+        """Whether all its tables are results of the experiment's files as they are now."""
+        return not any(table.changes for table in self.comparisons.values())
+
+    @property
     def origin(self) -> tuple[Facts, bool]:
         """The environment and the owner, which a group shares with those that it supersedes."""
         return tuple(self.facts.items()), self.is_reference
@@ -154,7 +154,7 @@ class Group:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """The selected attempts, grouped by environment: the user's before the reference, and the newest first.
+    """The selected attempts, grouped by environment: the user's first, then the current ones, then the newest.
 
     ``replaced`` holds superseded attempts; ``left_out`` holds the names of invalid attempts by reason.
     ``set_aside`` holds attempts of the reference, with the inputs in which they differ.
@@ -213,12 +213,13 @@ def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple
     require_same_inputs([attempt for attempt in attempts if not attempt.is_reference], experiment)
     ranked = sorted(attempts, key=rank)
     by_origin = group_pairs(((get_facts(attempt), attempt.is_reference), attempt) for attempt in ranked)
-    groups = []
+    origins = []
     for (facts, _), members in by_origin.items():
         by_stage = group_pairs((attempt.stage, attempt) for attempt in _sort_for_display(members))
         tables = [_split_by_release(of_stage, experiment) for of_stage in by_stage.values()]
-        groups += _form_groups(facts, tables)
-    return tuple(groups)
+        origins.append(_form_groups(facts, tables))
+    origins.sort(key=lambda groups: (groups[0].is_reference, not groups[0].is_current))
+    return tuple(chain.from_iterable(origins))
 
 
 def _sort_for_display(attempts: Iterable[Reading]) -> tuple[Reading, ...]:
@@ -267,9 +268,3 @@ def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[G
 def format_facts(facts: Mapping[str, str]) -> str:
     """Return a text that identifies an environment, such as ``engine=kvm provider=local``."""
     return " ".join(f"{name}={value}" for name, value in sorted(facts.items()))
-
-
-def get_software(attempt: Attempt) -> dict[str, str]:
-    """Return the recorded versions of the node's software."""
-    shown = attempt.environment.shown
-    return {name: version for name, version in shown.items() if name in NODE_SOFTWARE}

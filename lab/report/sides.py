@@ -14,9 +14,8 @@ from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.frames import list_values
-from lab.report.selection import Comparison, get_software
 from lab.report.versions import REFERENCE
-from lab.results.identity.compare import Identity
+from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages.common.declarations import Rule
 
@@ -46,17 +45,18 @@ class CellResults:
     units: Mapping[Key, str] = field(default_factory=dict)
     rules: Mapping[Key, Rule] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
-    software: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    """The node's software and CPU model, by stage and name."""
-    identities: Mapping[str, Identity] = field(default_factory=dict)
-    """By stage."""
-    reference_stages: frozenset[str] = frozenset()
-    """The stages whose values came with the lab."""
+    attempts: Mapping[str, Reading] = field(default_factory=dict)
+    """By stage. Published values have none."""
+
+    @property
+    def reference_stages(self) -> set[str]:
+        """The stages whose values came with the lab."""
+        return {stage for stage, attempt in self.attempts.items() if attempt.is_reference}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Side:
-    """One side of a diff. ``inputs`` are the known environment facts and parameters, which may explain a difference."""
+    """One side of a diff. ``inputs`` are its environment facts and parameters, by the names of a published file."""
 
     name: str
     cells: Sequence[CellResults]
@@ -68,7 +68,7 @@ class Side:
     @property
     def is_reference(self) -> bool:
         """Whether all values came with the lab."""
-        return not self.is_published and all(cell.reference_stages == cell.identities.keys() for cell in self.cells)
+        return not self.is_published and all(cell.reference_stages == cell.attempts.keys() for cell in self.cells)
 
     @property
     def title(self) -> str:
@@ -78,19 +78,19 @@ class Side:
 
 def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -> Side:
     """Collect the results of some cells from the analyses of one environment."""
-    comparisons = _list_comparisons(analyses)
-    attempts = _list_observed_attempts(comparisons, cells)
-    values = list_values(attempts, analyses[0].stages)
+    attempts = _list_attempts(analyses, cells)
+    observed = [attempt for attempt in attempts if attempt.observation is not None]
+    values = list_values(observed, analyses[0].stages)
     values = values.loc[[rule.is_compared for rule in values.rule]]
-    inputs = dict(analyses[0].group.facts) | _collect_parameters(attempts, values)
+    inputs = dict(analyses[0].group.facts)
+    for attempt in observed:
+        inputs |= get_parameters(attempt)
     measured = []
     for cell in cells:
         results = replace(
             _collect_points(cell, values),
             effects=_collect_effects(cell, analyses),
-            software=_collect_software(cell, attempts),
-            identities=_collect_identities(cell, comparisons),
-            reference_stages=_collect_reference_stages(cell, comparisons),
+            attempts={attempt.stage: attempt for attempt in attempts if attempt.cell.name == cell.name},
         )
         measured.append(results)
     used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
@@ -98,39 +98,15 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
     return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
 
 
-def _list_comparisons(analyses: Sequence[Analysis]) -> list[Comparison]:
-    """Return the tables of all analyses, in the order of the stages."""
-    comparisons = []
-    for stage in analyses[0].stages:
-        for analysis in analyses:
-            if stage in analysis.group.comparisons:
-                comparisons.append(analysis.group.comparisons[stage])
-    return comparisons
-
-
-def _list_observed_attempts(comparisons: Sequence[Comparison], cells: Sequence[Cell]) -> list[Reading]:
+def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:
+    """Return the attempts of some cells, in the order of the stages."""
     names = {cell.name for cell in cells}
     attempts = []
-    for comparison in comparisons:
-        for attempt in comparison.attempts:
-            if attempt.cell.name in names and attempt.observation is not None:
-                attempts.append(attempt)
+    for stage in analyses[0].stages:
+        for analysis in analyses:
+            if table := analysis.group.comparisons.get(stage):
+                attempts += [attempt for attempt in table.attempts if attempt.cell.name in names]
     return attempts
-
-
-def _collect_parameters(attempts: Sequence[Reading], values: pd.DataFrame) -> dict[str, str]:
-    timed_stages = set(values.stage[values.unit == "s"])
-    parameters = {}
-    for attempt in attempts:
-        for key, value in attempt.stamp.inputs.items():
-            if key.startswith("param/"):
-                name = key.removeprefix("param/")
-                parameters[f"{attempt.stage} {name}"] = str(value)
-        if attempt.stage in timed_stages:
-            # Nodes that run in parallel slow each other down. Legacy attempts do not record their number.
-            count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
-            parameters[f"{attempt.stage}: nodes in parallel"] = str(count)
-    return parameters
 
 
 def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
@@ -155,30 +131,6 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
             text, good = row.texts[0]
             effects[row.label] = EffectValue(text, good, analysis.group.is_reference)
     return effects
-
-
-def _collect_software(cell: Cell, attempts: Sequence[Reading]) -> dict[tuple[str, str], str]:
-    software = {}
-    for attempt in attempts:
-        if attempt.cell.name == cell.name:
-            for component, version in get_software(attempt).items():
-                software[attempt.stage, component] = version
-    return software
-
-
-def _collect_identities(cell: Cell, comparisons: Sequence[Comparison]) -> dict[str, Identity]:
-    identities = {}
-    for comparison in comparisons:
-        if cell.name in comparison.identities:
-            identities[comparison.stage] = comparison.identities[cell.name]
-    return identities
-
-
-def _collect_reference_stages(cell: Cell, comparisons: Sequence[Comparison]) -> frozenset[str]:
-    stages: set[str] = set()
-    for comparison in comparisons:
-        stages.update(attempt.stage for attempt in comparison.attempts if attempt.cell == cell and attempt.is_reference)
-    return frozenset(stages)
 
 
 def load_published(path: Path) -> Side:

@@ -15,9 +15,10 @@ from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
 from lab.report.runs import describe_origin
-from lab.report.selection import Comparison, Selection, get_software
+from lab.report.selection import Comparison, Selection
 from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exactly
 from lab.results.choice import format_attempt, get_choice_key
+from lab.results.contrast import get_software
 from lab.results.reading import Reading
 from lab.stages.common import admission
 from lab.stages.common.tables import Entry

@@ -4,11 +4,13 @@ import os
 import signal
 import sys
 import threading
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
+from lab import stages
 from lab.cli.experiments import jobs, running
 from lab.cli.experiments.__main__ import main as check
 from lab.cli.main import main
@@ -64,6 +66,29 @@ def test_a_falsified_claim_stands_beside_the_newest_earlier_release(experiment, 
     assert "1 of 2 measured claims held." in closing
     assert f"bundled: is-burstable {NEW} FALSIFIED HELD on v1.37.1 Evidence: 1 results/upstream-{NEW}/class/" in closing
     assert f"other: is-burstable on {NEW}; no earlier release was measured" in closing
+
+
+def measure_with_other_release(monkeypatch, version):
+    with monkeypatch.context() as other_release:
+        other_release.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], version=0))
+        assert main(["run", "--versions", version, "--stages", "class"]) == EXIT_OK
+
+
+def test_a_change_in_the_lab_is_named_beside_the_earlier_verdict(node, runs, capfd, monkeypatch):
+    measure_with_other_release(monkeypatch, "v1.37.1")
+    node.texts_by_version[NEW] = UNFIXED_TEXTS
+
+    assert check([NEW]) == EXIT_FALSIFIED
+    closing = read_closing(capfd)
+    assert "FALSIFIED HELD on v1.37.1 (not comparable)" in closing
+    assert "The two attempts also differ in class: the release of the lab" in closing
+
+
+def test_an_attempt_of_another_release_of_the_lab_is_measured_again(runs, monkeypatch):
+    measure_with_other_release(monkeypatch, NEW)
+
+    assert check([NEW]) == EXIT_OK
+    assert runs.folders == ["."]
 
 
 def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment, node, runs, capfd):

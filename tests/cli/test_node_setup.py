@@ -12,7 +12,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, Environment
 from lab.kubernetes.node_facts import KERNEL_LACKS
-from lab.report.selection import NODE_SOFTWARE, UNDER_TEST
+from lab.results.contrast import NODE_SOFTWARE, UNDER_TEST
 from lab.results.identity import node_setup, revisions
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend

@@ -369,9 +369,13 @@ def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected)
 def test_a_diff_starts_with_a_summary_of_effects():
     analyses = [build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: analyses)
-    text = diff.render(diff.compare(*sides), LABELS)
+    text = diff.render(diff.compare(*sides, EXPERIMENT), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
-    assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
+    assert (
+        diff.compare(*reversed(sides), EXPERIMENT)
+        .summarize()
+        .startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
+    )
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
         load_sides(["1.33"], Path("results"), lambda folder: analyses)
 
@@ -502,13 +506,13 @@ def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
         for reading in (alone, shared)
     ]
 
-    assert diff.compare(*sides).inputs() == ["eviction: nodes in parallel (1 / 2)"]
+    assert diff.compare(*sides, EXPERIMENT).contrast.list_differences() == ["eviction: nodes in parallel (1 / 2)"]
 
 
 def test_a_diff_lists_every_changed_setting():
     analyses = [build_analysis(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
     sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: analyses)
-    rows = diff.compare(*sides).rows
+    rows = diff.compare(*sides, EXPERIMENT).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
 
@@ -567,7 +571,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
         assert ("runc differs between columns" in report.render(analyses, select(attempts), "")) is differs
     sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: analyses)
     expected = ["runc (1.3.6 / 1.4.0)"] if differs else []
-    assert diff.compare(*sides).inputs() == expected
+    assert diff.compare(*sides, EXPERIMENT).contrast.list_differences() == expected
 
 
 @pytest.mark.parametrize(
@@ -618,7 +622,7 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
     analyses = [build_analysis(*readings, text=claim)]
     sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: analyses)
-    for markdown in (summary.render(analyses, select(readings)), diff.render(diff.compare(*sides), LABELS)):
+    for markdown in (summary.render(analyses, select(readings)), diff.render(diff.compare(*sides, EXPERIMENT), LABELS)):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)
 

@@ -9,7 +9,6 @@ from lab.cli.experiments.jobs import Job, Skipped, name_experiment
 from lab.cli.experiments.running import locate_log
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
-from lab.results.choice import get_facts
 from lab.terminal import console
 
 NOT_MEASURED = "not measured"
@@ -32,6 +31,10 @@ def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
         console.show_line(f"{number}  {entry.now.evidence}")
+        for remark in _list_remarks(entry):
+            console.show(f"- {remark}")
+    warnings = [warning for entry in measured if entry.holds for warning in _list_own_warnings(entry)]
+    _show_list("These hold, with a warning:", warnings)
     unconfirmed = [entry for entry in measured if entry.holds and not (entry.before and _has_held(entry.before))]
     _show_list(
         "These hold, but are not known to hold on the earlier release:",
@@ -59,6 +62,21 @@ def _list_rows(comparisons: Sequence[Comparison]) -> list[list[str]]:
     return rows
 
 
+def _list_remarks(entry: Comparison) -> list[str]:
+    """Return what else than Kubernetes can explain a row."""
+    remarks = [*entry.contrast.disturbances, *entry.contrast.warnings]
+    if differences := entry.contrast.list_differences():
+        remarks.insert(0, f"The two attempts also differ in {', '.join(differences)}")
+    return remarks
+
+
+def _list_own_warnings(entry: Comparison) -> list[str]:
+    assert entry.now is not None
+    if not entry.now.warning:
+        return []
+    return [f"{_name_claim(entry)} on {entry.job.cell.label}: {entry.now.warning}"]
+
+
 def _has_held(measured: Measured) -> bool:
     return measured.verdict is Verdict.HELD
 
@@ -74,8 +92,8 @@ def _format_earlier(entry: Comparison) -> str:
     if before.verdict is None:
         return f"not claimed for {before.attempt.cell.label}"
     remarks = ["reference"] if before.attempt.is_reference else []
-    if entry.now and get_facts(entry.now.attempt) != get_facts(before.attempt):
-        remarks.append("another kind of node")
+    if not entry.contrast.is_comparable:
+        remarks.append("not comparable")
     origin = f" ({', '.join(remarks)})" if remarks else ""
     return f"{before.verdict} on {before.attempt.cell.label}{origin}"
 

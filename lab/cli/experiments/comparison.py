@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.claims import language
 from lab.claims.language import Claim
 from lab.cli.experiments.jobs import Job
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
-from lab.results.choice import choose, get_facts
+from lab.results.choice import choose
+from lab.results.contrast import Contrast, contrast, list_doubts
 from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt
@@ -23,6 +24,7 @@ class Measured:
 
     attempt: Attempt
     verdict: Verdict | None
+    warning: str = ""
 
     @property
     def evidence(self) -> str:
@@ -38,6 +40,8 @@ class Comparison:
     claim: Claim
     now: Measured | None
     before: Measured | None
+    contrast: Contrast
+    """Of the two attempts, with the warnings of this claim alone."""
 
     @property
     def holds(self) -> bool:
@@ -47,38 +51,58 @@ class Comparison:
 
 def compare_claims(job: Job) -> Iterator[Comparison]:
     """Yield the claims that apply to the version of a job. Only the user's own attempts count for that version."""
-    experiment = job.lab.experiment
-    chosen = choose(job.lab.store.attempts(), experiment).chosen
-    current = [attempt for attempt in chosen if not list_changes(attempt, experiment)]
+    chosen = choose(job.lab.store.attempts(), job.lab.experiment).chosen
     finished = {reading.stage: reading for reading in job.list_finished()}
     for stage in job.plan.stages:
-        attempts = [attempt for attempt in current if attempt.stage == stage.name]
+        attempts = [attempt for attempt in chosen if attempt.stage == stage.name]
         now = finished.get(stage.name) or _read_incomplete(attempts, job)
-        before = _read_earlier(attempts, job, now)
+        before = _read_earlier(attempts, job, now) if now else None
         for claim in job.lab.claims.claims:
             if claim.stage == stage.name and language.applies(claim, job.cell):
-                yield Comparison(job=job, claim=claim, now=_look_up(claim, now), before=_look_up(claim, before))
+                yield Comparison(
+                    job=job,
+                    claim=claim,
+                    now=_look_up(claim, now),
+                    before=_look_up(claim, before),
+                    contrast=_contrast_claim(claim, before, now, job),
+                )
+
+
+def _contrast_claim(claim: Claim, before: Reading | None, now: Reading | None, job: Job) -> Contrast:
+    if now is None:
+        return Contrast()
+    if before is None:
+        return list_doubts(_keep_verdict(claim, now))
+    return contrast(_keep_verdict(claim, before), _keep_verdict(claim, now), job.lab.experiment)
+
+
+def _keep_verdict(claim: Claim, reading: Reading) -> Reading:
+    return replace(reading, judgements=tuple(entry for entry in reading.judgements if entry.claim == claim.id))
 
 
 def _read_incomplete(attempts: Sequence[Attempt], job: Job) -> Reading | None:
     """A complete attempt that the job does not count as finished is from another kind of node, or another release."""
     own = [attempt for attempt in attempts if attempt.cell == job.cell and not attempt.is_reference]
-    reading = read(own[0], job.lab.claims) if own else None
+    current = [attempt for attempt in own if not list_changes(attempt, job.lab.experiment)]
+    reading = read(current[0], job.lab.claims) if current else None
     return reading if reading and not reading.is_complete else None
 
 
-def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading | None) -> Reading | None:
-    """Of equal versions, prefer the same kind of node, then the user's own attempt, and then the newest."""
+def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Reading | None:
+    """Of equal versions, prefer a comparable attempt, then the user's own, and then the newest."""
     measured = Version.parse(job.cell.version)
     earlier = []
     for attempt in attempts:
         version = _get_release(attempt)
         is_release = RELEASE.fullmatch(version.plain) and not attempt.cell.is_custom_build
         if is_release and not attempt.cell.gates and version < measured:
-            earlier.append(attempt)
-    earlier.sort(key=lambda attempt: now is not None and get_facts(attempt) != get_facts(now))
-    newest = max(earlier, key=_get_release, default=None)
-    return read(newest, job.lab.claims) if newest else None
+            earlier.append(read(attempt, job.lab.claims))
+
+    def rate(before: Reading) -> tuple[bool, Version, bool]:
+        differences = contrast(before, now, job.lab.experiment)
+        return not differences.inputs, _get_release(before), differences.is_comparable
+
+    return max(earlier, key=rate, default=None)
 
 
 def _get_release(attempt: Attempt) -> Version:
@@ -88,5 +112,7 @@ def _get_release(attempt: Attempt) -> Version:
 def _look_up(claim: Claim, reading: Reading | None) -> Measured | None:
     if reading is None:
         return None
-    verdicts = {judgement.claim: judgement.verdict for judgement in reading.judgements}
-    return Measured(reading, verdicts.get(claim.id))
+    for judgement in reading.judgements:
+        if judgement.claim == claim.id:
+            return Measured(reading, judgement.verdict, judgement.warning)
+    return Measured(reading, None)

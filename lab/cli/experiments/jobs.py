@@ -116,7 +116,8 @@ def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
         raise _Unsuitable("it needs an upgrade path: see its CLAIM.md")
     if not all(archive.exists() for archive in lab.experiment.images.values()):
         raise _Unsuitable("its images are not built: see its CLAIM.md")
-    plan = replace(plan, stages=tuple(stage for stage in plan.stages if stage.name in claimed))
+    stages = tuple(stage for stage in plan.stages if stage.name in claimed)
+    plan = replace(plan, stages=stages, reuses_other_releases=False)
     validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)

@@ -105,6 +105,8 @@ class Stage(Generic[ObservationT]):
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
     """Says in one clause why values are None, if the observation shows that."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
+    describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
+    """Says in one clause what outside the node has changed the values visibly, if anything has."""
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
     """Returns a Markdown table of the pods along an upgrade path, if the observation has one."""

@@ -30,7 +30,7 @@ from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.cpu.observation import explain_missing, list_turns, parse
 from lab.stages.cpu.report import draw, notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
-from lab.stages.cpu.steal import find_disturbance
+from lab.stages.cpu.steal import find_disturbance, write_note
 from lab.stages.cpu.values import RECORD
 from lab.stages.cpu.window import (
     GIVEN_UP,
@@ -346,5 +346,6 @@ STAGE = Stage(
     notes=notes,
     explain_missing=explain_missing,
     find_disturbance=find_disturbance,
+    describe_disturbance=write_note,
     chart=draw,
 )

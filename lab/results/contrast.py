@@ -1,0 +1,151 @@
+"""Say whether two stored attempts may be compared, and what else than Kubernetes can explain a difference between them.
+
+Whoever shows two attempts side by side prints what :func:`contrast` returns. For example, for a ``cpu`` attempt of a
+local node and one of a busy droplet, it could have:
+
+* ``environment``: ``provider (local / digitalocean)``, so they may not share a table
+* ``circumstances``: ``containerd (2.1.9 / 2.2.0)``, which alone would not separate them
+* ``disturbances``: ``cpu on v1.37.1+k3s1: CPU steal time was 15%, ...``
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, fields
+
+from lab.experiment import Experiment
+from lab.results.identity import node_setup
+from lab.results.identity.compare import compare
+from lab.results.identity.stored import identify
+from lab.results.reading import Reading
+from lab.results.store import Attempt
+from lab.stages import by_name
+
+NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
+"""These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
+UNDER_TEST = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
+"""The other recorded facts. They describe the release of Kubernetes, which is meant to differ between columns."""
+PARAMETER = "param/"
+MAX_VALUE_CHARS = 40
+NOT_RECORDED = "not recorded"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Contrast:
+    """What differs between attempts, and what disturbed them, in words."""
+
+    inputs: tuple[str, ...] = ()
+    environment: tuple[str, ...] = ()
+    release: tuple[str, ...] = ()
+    circumstances: tuple[str, ...] = ()
+    """Differences that do not keep attempts from sharing a table."""
+    disturbances: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """Those of the verdicts."""
+
+    @property
+    def is_comparable(self) -> bool:
+        """Whether the attempts may share a table."""
+        return not (self.inputs or self.environment or self.release)
+
+    def list_differences(self) -> list[str]:
+        """Return everything that differs, except Kubernetes."""
+        # The lab's own kernel is both software and a part of the environment.
+        return list(dict.fromkeys([*self.circumstances, *self.environment, *self.inputs, *self.release]))
+
+
+def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
+    """Contrast two attempts of one stage."""
+    old = identify(first, experiment)
+    new = identify(second, experiment)
+    difference = compare(old, new)
+    facts = format_changes(old.environment, new.environment, sorted({*old.environment, *new.environment}))
+    inputs = [f"{first.stage} {name}" for name in difference.inputs if not name.startswith(PARAMETER)]
+    inputs += _format_parameters(first, second, difference.inputs)
+    release = _format_parameters(first, second, difference.release)
+    if difference.release:
+        release.append(f"{first.stage}: the release of the lab")
+    differences = Contrast(
+        inputs=tuple(inputs),
+        environment=(*facts, *node_setup.format_differences(old.setup, new.setup)),
+        release=tuple(release),
+        circumstances=(*_format_software(first, second), *_format_parallel_nodes(first, second)),
+    )
+    return combine([differences, list_doubts(first), list_doubts(second)])
+
+
+def combine(contrasts: Iterable[Contrast]) -> Contrast:
+    """Return the contrast of several pairs of attempts, with each text once."""
+    texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}
+    for part in contrasts:
+        for name, collected in texts.items():
+            collected.extend(getattr(part, name))
+    return Contrast(**{name: tuple(dict.fromkeys(collected)) for name, collected in texts.items()})
+
+
+def list_doubts(attempt: Reading) -> Contrast:
+    """Return the part of a contrast that one attempt decides alone: its disturbances and warnings."""
+    causes = [attempt.problem]
+    if attempt.observation is not None:
+        causes.append(by_name[attempt.stage].describe_disturbance(attempt.observation))
+    label = attempt.cell.label
+    warned = [judgement for judgement in attempt.judgements if judgement.warning]
+    return Contrast(
+        disturbances=tuple(f"{attempt.stage} on {label}: {cause}" for cause in causes if cause),
+        warnings=tuple(f"claim {judgement.claim} on {label}: {judgement.warning}" for judgement in warned),
+    )
+
+
+def get_software(attempt: Attempt) -> dict[str, str]:
+    """Return the recorded versions of the node's software."""
+    shown = attempt.environment.shown
+    return {name: version for name, version in shown.items() if name in NODE_SOFTWARE}
+
+
+def get_parameters(attempt: Attempt) -> dict[str, str]:
+    """Return the sampling parameters of an attempt, by names such as ``cpu pairs``."""
+    parameters = {}
+    for name, value in attempt.stamp.inputs.items():
+        if name.startswith(PARAMETER):
+            parameters[f"{attempt.stage} {name.removeprefix(PARAMETER)}"] = str(value)
+    return parameters
+
+
+def format_changes(old: Mapping[str, object], new: Mapping[str, object], names: Iterable[str]) -> list[str]:
+    """Return a text such as ``engine (user-mode / kvm)`` for each of the names whose values differ."""
+    texts = []
+    for name in names:
+        before = str(old.get(name, NOT_RECORDED))
+        after = str(new.get(name, NOT_RECORDED))
+        if before != after:
+            texts.append(f"{name} ({before[:MAX_VALUE_CHARS]} / {after[:MAX_VALUE_CHARS]})")
+    return texts
+
+
+def _format_parameters(first: Attempt, second: Attempt, inputs: Sequence[str]) -> list[str]:
+    names = [f"{first.stage} {name.removeprefix(PARAMETER)}" for name in inputs if name.startswith(PARAMETER)]
+    return format_changes(get_parameters(first), get_parameters(second), names)
+
+
+def _format_software(first: Attempt, second: Attempt) -> list[str]:
+    old = get_software(first)
+    new = get_software(second)
+    return [f"{name} ({old[name]} / {new[name]})" for name in sorted(old.keys() & new.keys()) if old[name] != new[name]]
+
+
+def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
+    """Nodes that run in parallel slow each other down, which matters only to a stage that has durations."""
+    name = f"{first.stage}: nodes in parallel"
+    old, new = (
+        {name: attempt.extra.get("side_by_side", f"{NOT_RECORDED}, {attempt.run_id}")} for attempt in (first, second)
+    )
+    if old == new or not (_has_durations(first) and _has_durations(second)):
+        return []
+    return format_changes(old, new, [name])
+
+
+def _has_durations(attempt: Reading) -> bool:
+    if attempt.observation is None:
+        return False
+    values = by_name[attempt.stage].values(attempt.observation)
+    return any(value.unit == "s" and value.rule.is_compared for value in values)
