@@ -182,10 +182,10 @@ class _Judge:
 
     def _require_comparable(self, reading: Reading) -> None:
         """Raise NodeError if the node differs from that of the first release, which no plan can rule out."""
-        from lab.runner.bisect import list_node_differences
+        from lab.results.contrast import contrast
 
         first = next(iter(self._judged.values()), reading)
-        if differences := list_node_differences(first, reading):
+        if differences := contrast(first, reading, self._lab.experiment).environment:
             raise NodeError(
                 f"the search stopped, because the nodes of {first.cell.label} and {reading.cell.label} differ in "
                 f"{', '.join(differences)}, which can decide the verdict. Correct what any warning above names, "

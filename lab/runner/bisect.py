@@ -11,8 +11,6 @@ from pathlib import Path
 from lab.core.model import VERSION_PATTERN, UsageError, Verdict
 from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
 from lab.kubernetes.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
-from lab.results.identity import node_setup
-from lab.results.store import Attempt
 
 _ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-linux-\w+(?:\.xz)?)?")
 """The name of a multi-call binary of Kubernetes or k3s, or of a folder with its components."""
@@ -57,17 +55,6 @@ def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
     """Return the index closest to the middle between two others that is not ``unknown``, if there is one."""
     candidates = [index for index in range(low + 1, high) if index not in unknown]
     return min(candidates, key=lambda index: abs(2 * index - low - high), default=None)
-
-
-def list_node_differences(attempt: Attempt, other: Attempt) -> list[str]:
-    """Describe the differences between the nodes of two attempts that keep them out of one table."""
-    facts = attempt.environment.must_agree
-    other_facts = other.environment.must_agree
-    differences = []
-    for name in sorted({*facts, *other_facts}):
-        if facts.get(name) != other_facts.get(name):
-            differences.append(f"{name} ({facts.get(name, 'none')} / {other_facts.get(name, 'none')})")
-    return differences + node_setup.format_differences(node_setup.read(attempt), node_setup.read(other))
 
 
 def count_steps(releases: int) -> int:

@@ -85,19 +85,14 @@ def test_newer_results_of_an_edited_pod_from_another_node_do_not_open_the_summar
 
 
 def test_a_stage_of_other_files_leaves_the_headline_to_a_current_one(experiment, node, monkeypatch):
-    monkeypatch.setitem(stages.by_name.loaded, "kernel", replace(stages.by_name["class"], name="kernel"))
+    without_manifests = replace(stages.by_name["class"], name="kernel", manifests=lambda experiment: {})
+    monkeypatch.setitem(stages.by_name.loaded, "kernel", without_manifests)
     second = CLAIM.replace("is-burstable", "other").replace("stage: class", "stage: kernel")
-    second = second.replace("emp-burstable", "ctl-burstable")
     experiment.write(
         CLAIM.replace("when:", "headline: Outdated\nwhen:") + second.replace("when:", "headline: Current\nwhen:")
     )
-    manifests = experiment.folder / "manifests"
-    (manifests / "other.yaml").write_text(POD.replace("emp-burstable", "ctl-burstable"))
-    (manifests / "cases.toml").write_text(
-        '[stages.class]\npods = ["emp-burstable"]\n[stages.kernel]\npods = ["ctl-burstable"]\n'
-    )
     assert main(["run", "--versions", "v1.37.1", "--stages", "class,kernel"]) == EXIT_OK
-    (manifests / "pods.yaml").write_text(POD.replace("100m", "200m"))
+    (experiment.folder / "manifests/pods.yaml").write_text(POD.replace("100m", "200m"))
 
     assert main(["summary"]) == EXIT_OK
     assert "Current" in (experiment.folder / "results/summary.md").read_text().splitlines()[0]

@@ -3,6 +3,7 @@
 The fake node reports a serial number as the pod's QoS class, so each output tells which attempt it is from.
 """
 
+import contextlib
 import csv
 import itertools
 import json
@@ -20,6 +21,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from lab import stages
+from lab.cli.experiments.comparison import compare_claims
+from lab.cli.experiments.jobs import plan_jobs
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.report.ci import REFERENCE_NOTE
@@ -44,7 +47,8 @@ COMMIT = "git add -A && git commit -q --allow-empty -m Work"
 
 people = st.sampled_from(["ann", "bob"])
 versions = st.sampled_from(VERSIONS)
-engines = st.sampled_from(["none", "none", "kvm"])
+engines = st.sampled_from(["none", "none", "kvm", "droplet"])
+"""A droplet runs k3s, whose cells have a suffix that nobody types."""
 repetitions = st.sampled_from([3, 3, 1])
 
 
@@ -88,6 +92,10 @@ def find_serials(text):
     return {int(serial) for serial in SERIAL.findall(text)}
 
 
+def read_serials(measured):
+    return find_serials(measured.attempt.raw()["pods.json"]) if measured else set()
+
+
 def read_request(folder):
     return re.search(r"cpu: (\w+)", (folder / "manifests/pods.yaml").read_text())[1]
 
@@ -117,6 +125,7 @@ class Team(RuleBasedStateMachine):
         serial = next(self.serials)
         self.node.engine_name = engine
         self.node.texts["pods.json"] = TEXTS["pods.json"].replace('"Burstable"', f'"Serial{serial}"')
+        flags += ("--distro", "k3s" if engine == "droplet" else "upstream")
         code, _ = self.lab("run", folder, "--versions", version, "--stages", "class", "--reps", reps, *flags)
         return code, Measured(serial, engine, version, reps, read_request(folder))
 
@@ -179,6 +188,13 @@ class Team(RuleBasedStateMachine):
         self.check(person)
 
     @rule(person=people)
+    def copy_the_reference(self, person):
+        results = self.root / person / "results"
+        shutil.copytree(results / "_reference", results, dirs_exist_ok=True)
+        self.stored[person] |= self.releases[self.installed[person]]
+        self.check(person)
+
+    @rule(person=people)
     def add(self, person):
         (other,) = self.stored.keys() - {person}
         folder = self.root / person
@@ -237,6 +253,7 @@ class Team(RuleBasedStateMachine):
         self.check_export(folder, marks)
         self.check_diff(folder, shown)
         self.check_missing(folder, shown)
+        self.check_experiments(folder, shown)
         assert read_files(folder / "results/_reference") == reference
         return True
 
@@ -283,6 +300,26 @@ class Team(RuleBasedStateMachine):
             _, out = self.lab("run", *flags, "--versions", ",".join(attempt.version for attempt in reusable))
             judgements = {(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)}
             assert judgements == {(attempt.serial, attempt.is_reference) for attempt in reusable}
+
+    def check_experiments(self, folder, shown):
+        """`make experiments` puts the user's own attempt beside the most comparable one of the earlier version."""
+        old, new = VERSIONS
+        wanted = (3, read_request(folder))
+        own = [attempt for attempt in shown if (attempt.engine, attempt.version) == ("none", new)]
+        own = [attempt for attempt in own if attempt.inputs == wanted and not attempt.is_reference]
+        with contextlib.chdir(folder):
+            (job,), _ = plan_jobs([new], None)
+            (comparison,) = compare_claims(job)
+            now = read_serials(comparison.now)
+            before = read_serials(comparison.before)
+        assert now == {attempt.serial for attempt in own}
+        earlier = [attempt for attempt in shown if own and attempt.version == old]
+        earlier.sort(
+            key=lambda attempt: (attempt.inputs != wanted, (attempt.inputs, attempt.engine) != (wanted, "none"))
+        )
+        assert before == {attempt.serial for attempt in earlier[:1]}
+        if earlier:
+            assert comparison.contrast.is_comparable == ((earlier[0].inputs, earlier[0].engine) == (wanted, "none"))
 
 
 @pytest.fixture

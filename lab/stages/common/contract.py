@@ -49,7 +49,7 @@ class Setup:
 class Disturbance(Generic[ObservationT]):
     """Something outside the node that changed the values by an amount that is known only within bounds.
 
-    ``alternatives`` could have been observed without it. A claim is UNKNOWN unless they all give it the same verdict.
+    ``alternatives`` could have been observed without it. A claim is UNKNOWN if they disagree on whether it passes.
     """
 
     cause: str
