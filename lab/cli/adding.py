@@ -57,9 +57,9 @@ def _is_of_other_experiment(attempt: Attempt, reader: Reader) -> bool:
     if identify(attempt, experiment).experiment_error:
         # The experiment has no settings for this stage.
         return True
-    helpers = {f"manifest/{name}" for name in HELPERS}
-    manifests = {name for name in attempt.stamp.inputs if name.startswith("manifest/")} - helpers
-    return manifests <= set(list_changes(attempt, experiment))
+    pods = {f"manifest/{name}" for name in experiment.cases if name not in HELPERS}
+    measured = pods.intersection(attempt.stamp.inputs)
+    return measured <= set(list_changes(attempt, experiment))
 
 
 def _list_all(store: Store) -> list[Attempt]:
@@ -71,6 +71,9 @@ def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment:
     before = {get_choice_key(attempt): attempt for attempt in _choose_own(known, experiment)}
     after = _choose_own([*known, *new], experiment)
     problems = explain_other_inputs(after, experiment)
+    if not before and after and _would_hide_current_reference(known, after, experiment):
+        names = ", ".join(list_changes(after[0], experiment))
+        problems.append(f"  the summary would open with {format_attempt(after[0])}, which differs in {names}")
     for attempt in after:
         old = before.get(get_choice_key(attempt), attempt)
         if old is attempt or list_changes(old, experiment):
@@ -79,6 +82,13 @@ def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment:
             names = ", ".join(changes)
             problems.append(f"  {format_attempt(attempt)} differs in {names} from your {format_attempt(old)}")
     return problems
+
+
+def _would_hide_current_reference(known: Sequence[Attempt], own: Sequence[Attempt], experiment: Experiment) -> bool:
+    """The user's results come before the reference, even if none of them fits the files."""
+    if not all(list_changes(attempt, experiment) for attempt in own):
+        return False
+    return not all(list_changes(attempt, experiment) for attempt in choose(known, experiment).chosen)
 
 
 def _choose_own(attempts: Sequence[Attempt], experiment: Experiment) -> list[Attempt]:

@@ -107,8 +107,8 @@ class Group:
 
     @property
     def is_current(self) -> bool:
-        """Whether all its tables are results of the experiment's files as they are now."""
-        return not any(table.changes for table in self.comparisons.values())
+        """Whether it has results of the experiment's files as they are now."""
+        return not all(table.changes for table in self.comparisons.values())
 
     @property
     def origin(self) -> tuple[Facts, bool]:

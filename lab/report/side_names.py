@@ -24,7 +24,8 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
     for pair in product(*options):
         is_own = not any(side.is_reference or side.is_published for side, _ in pair)
         is_alike = all(facts == pair[0][1] for _, facts in pair)
-        if is_own and is_alike:
+        stages = [side.stages for side, _ in pair]
+        if is_own and is_alike and set.intersection(*stages):
             return [side for side, _ in pair]
     return [side for (side, _), *_ in options]
 

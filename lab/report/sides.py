@@ -71,6 +71,11 @@ class Side:
         return not self.is_published and all(cell.reference_stages == cell.attempts.keys() for cell in self.cells)
 
     @property
+    def stages(self) -> set[str]:
+        """The stages of its attempts."""
+        return {stage for cell in self.cells for stage in cell.attempts}
+
+    @property
     def title(self) -> str:
         """The name, marked if all values came with the lab."""
         return f"{self.name} {REFERENCE}" if self.is_reference else self.name

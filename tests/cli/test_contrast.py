@@ -10,6 +10,7 @@ from lab import stages
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS
 from lab.results.store import Store
+from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, UNFIXED_TEXTS
 from tests.conftest import ROOT
 
@@ -84,6 +85,17 @@ def test_newer_results_of_an_edited_pod_from_another_node_do_not_open_the_summar
     assert "1 falsified" in (experiment.folder / "results/summary.md").read_text().splitlines()[0]
 
 
+def test_results_of_an_edited_pod_do_not_take_the_summary_from_the_reference(experiment, node, tmp_path):
+    main(RUN)
+    ship(experiment.folder / "results", experiment.folder / "results")
+    pods = experiment.folder / "manifests/pods.yaml"
+    pods.write_text(POD.replace("100m", "200m"))
+    main([*RUN, "--results", str(tmp_path / "colleague")])
+    pods.write_text(POD)
+
+    assert main(["summary", "--add", str(tmp_path / "colleague")]) == EXIT_RESULTS
+
+
 def test_a_stage_of_other_files_leaves_the_headline_to_a_current_one(experiment, node, monkeypatch):
     without_manifests = replace(stages.by_name["class"], name="kernel", manifests=lambda experiment: {})
     monkeypatch.setitem(stages.by_name.loaded, "kernel", without_manifests)
@@ -91,11 +103,16 @@ def test_a_stage_of_other_files_leaves_the_headline_to_a_current_one(experiment,
     experiment.write(
         CLAIM.replace("when:", "headline: Outdated\nwhen:") + second.replace("when:", "headline: Current\nwhen:")
     )
+    assert main(["run", "--versions", "v1.37.1", "--stages", "kernel"]) == EXIT_OK
+    describe = node.describe_node
+    node.describe_node = lambda: describe() | {"engine": "kvm"}
     assert main(["run", "--versions", "v1.37.1", "--stages", "class,kernel"]) == EXIT_OK
     (experiment.folder / "manifests/pods.yaml").write_text(POD.replace("100m", "200m"))
 
     assert main(["summary"]) == EXIT_OK
-    assert "Current" in (experiment.folder / "results/summary.md").read_text().splitlines()[0]
+    text = (experiment.folder / "results/summary.md").read_text()
+    assert "Current" in text.splitlines()[0]
+    assert text.index("(kvm") < text.index("(none")
 
 
 @pytest.mark.parametrize("source", [".", "experiments/swap", "experiments/upgrade", "experiments/build-time"])

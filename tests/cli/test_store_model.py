@@ -216,6 +216,9 @@ class Team(RuleBasedStateMachine):
     def would_displace(self, person, after, request):
         own = sorted((attempt for attempt in self.stored[person] if not attempt.is_reference), key=lambda a: a.serial)
         before = {(attempt.engine, attempt.version): attempt.request for attempt in own}
+        added = [attempt for attempt in after if not attempt.is_reference]
+        if not before and added and all(attempt.request != request for attempt in added):
+            return any(attempt.request == request for attempt in predict(self.list_all(person), request))
         return any(before.get((new.engine, new.version)) == request != new.request for new in after)
 
     @rule(person=people)

@@ -144,6 +144,17 @@ def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
     assert not run_shell("git diff --name-only '@{upstream}' -- '*/_reference/*'", clone)
 
 
+def test_the_documented_steps_neither_discard_nor_commit_a_draft(clone):
+    drafts = ("CLAIM.md", "results/notes.md")
+    for name in drafts:
+        (clone / name).write_text("# Mine\n" + (clone / name).read_text())
+    run_shell("git add CLAIM.md", clone)
+
+    upgrade(clone)
+
+    assert run_shell("git diff --name-only HEAD", clone).split() == list(drafts)
+
+
 def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp_path, capfd):
     store_full_run(clone)
     shutil.copytree(clone / "results", tmp_path / "backup")
