@@ -126,7 +126,7 @@ def _parse_archives(texts: Sequence[str]) -> dict[str, str]:
 def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     """Build the plan and its services, for a temporary experiment in ``folder``."""
     from lab.tools.tryout import adhoc
-    from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE
+    from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE, build_extended_stage
     from lab.tools.tryout.networks import keep_networks
     from lab.tools.tryout.sizing import Size, add_room_to_grow
 
@@ -148,9 +148,12 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     lab = make_lab(experiment, provider.name, options, flags.results or folder, flags.artifacts)
     plan = adhoc.build_plan(lab, workloads, cells, cpu=flags.cpu, keep=flags.keep)
     if experiment.node.real_images:
-        stage = SAMPLING_STAGE if flags.keep else LIFE_STAGE
         if flags.find_limit:
             stage = SEARCH_STAGE
+        elif flags.keep:
+            stage = SAMPLING_STAGE
+        else:
+            stage = LIFE_STAGE if flags.duration else build_extended_stage(workloads)
         plan = replace(plan, stages=(stage,))
     return replace(plan, kept_images=kept_images), lab
 

@@ -67,7 +67,7 @@ def try_pod(
             min=1,
             max=86400,
             metavar="SECONDS",
-            help="For --real-images (default: 30).",
+            help="For --real-images (default: 30, and up to 300 while a pod is undecided).",
             rich_help_panel=REAL_IMAGES,
         ),
     ] = None,

@@ -6,7 +6,7 @@ import enum
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.manifest.workloads import Object, get_mapping
+from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
 from lab.observe.timeline import Event, Kind
@@ -31,6 +31,22 @@ class Schedule:
     def compute_time_s(self, runs: int) -> int:
         """Return the longest time until so many further results are reported."""
         return runs * max(self.period_s, self.timeout_s) + self.timeout_s + LAG_S
+
+    @property
+    def allowance_s(self) -> int:
+        """How long a container may take to pass this as its startup probe."""
+        return self.delay_s + self.threshold * self.period_s
+
+
+def find_port(container: Object, probe: Probe) -> int | None:
+    """Return the port of its own pod to which a probe connects, if it does."""
+    spec = get_mapping(container, f"{probe}Probe")
+    handler = get_mapping(spec, "httpGet") or get_mapping(spec, "tcpSocket") or get_mapping(spec, "grpc")
+    if handler.get("host"):
+        return None
+    named = {port.get("name"): port["containerPort"] for port in list_mappings(container, "ports") if "name" in port}
+    port = named.get(handler.get("port"), handler.get("port"))
+    return port if isinstance(port, int) else None
 
 
 def read_schedule(container: Object, probe: Probe) -> Schedule | None:

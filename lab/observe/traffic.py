@@ -49,6 +49,15 @@ def parse_traffic(text: str) -> dict[tuple[str, str], Traffic]:
     return traffic
 
 
+def parse_ports(text: str) -> dict[str, list[int]]:
+    """Return the TCP ports on which each pod was ever seen to listen, by its UID."""
+    ports: dict[str, set[int]] = {}
+    for record in parse_records(text, "pod-memory"):
+        if record["kind"] in ("ports", "traffic"):
+            ports.setdefault(record["uid"], set()).update(record["ports"])
+    return {uid: sorted(numbers) for uid, numbers in ports.items()}
+
+
 def is_idle(traffic: Traffic, spec: Object, *, life_s: float, start_s: float) -> bool:
     """Return whether the probes of a pod can explain its traffic. It lived for ``life_s``, and started in ``start_s``.
 

@@ -16,9 +16,10 @@ from lab.nodes.host import Command
 from lab.observe import memory
 from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.observe.traffic import Traffic, is_idle, parse_traffic
+from lab.observe.traffic import Traffic, is_idle, parse_ports, parse_traffic
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
+from lab.tools.tryout import volumes
 from lab.workloads.watch.observation import Usage, WatchedPod
 from lab.workloads.watch.parser import parse
 
@@ -26,6 +27,8 @@ SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"
 ROUND_FILE = "round.json"
 """The duration of a round of a search, and whether it ended early. It is the last file of its round."""
+EXTENSION_FILE = "extension.json"
+"""For how long a watch without ``--duration`` went on."""
 POD_LEVEL = ""
 """The container name that stands for the pod itself."""
 
@@ -45,6 +48,8 @@ class Round:
     was_cut: bool
     watched_s: float = 0.0
     """How long it really lasted. ``duration_s`` counts from the start of the last container."""
+    extended_s: float = 0.0
+    """How long it waited for undecided pods after ``duration_s``."""
     traffic: Mapping[tuple[str, str], Traffic] = field(default_factory=dict)
 
     def read_usage(self, pod: str, container: str) -> Usage:
@@ -201,12 +206,24 @@ def parse_round(raw: Raw) -> Round:
     record = json.loads(raw.get(ROUND_FILE, "{}"))
     stored = parse_pod_list(raw["pods-1.json"], "pods-1.json")
     admissions = read_admissions(raw)
+    sizes = json.loads(raw.get(volumes.FILE, "{}"))
+    ports = parse_ports(raw[SAMPLES_FILE])
+    uids = {pod.name: pod.uid for pod in stored if pod.is_measured}
+    pods = {}
+    for name, pod in watched.runs[0].items():
+        pods[name] = replace(
+            pod,
+            admission=admissions.get(name),
+            full_volumes=volumes.list_full(pod.spec, sizes.get(name, {})),
+            ports=ports.get(uids.get(name, ""), ()),
+        )
     return Round(
-        pods={name: replace(pod, admission=admissions.get(name)) for name, pod in watched.runs[0].items()},
+        pods=pods,
         stored={pod.name: pod for pod in stored if pod.is_measured},
         samples=memory.parse_samples(raw[SAMPLES_FILE]),
         duration_s=record.get("duration_s", watched.duration_s),
         was_cut=record.get("was_cut", False),
         watched_s=watched.watched_s,
+        extended_s=json.loads(raw.get(EXTENSION_FILE, "{}")).get("seconds", 0.0),
         traffic=parse_traffic(raw[SAMPLES_FILE]),
     )

@@ -32,6 +32,8 @@ START = (
 STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT_FILE}")
 ShouldStop = Callable[[Mapping[str, Status]], bool]
 """Decides from the status of each pod whether to end a window early."""
+Extend = Callable[[StageContext, Sequence[str], History], None]
+"""Continues to watch the named pods after the duration."""
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
@@ -64,7 +66,7 @@ def validate(setup: Setup) -> None:
     validate_pods(experiment, names)
 
 
-def collect(ctx: StageContext, should_stop: ShouldStop | None = None) -> None:
+def collect(ctx: StageContext, should_stop: ShouldStop | None = None, extend: Extend | None = None) -> None:
     """Start the neighbour, then run every window."""
     ctx = mask_output(ctx)
     settings = ctx.experiment.get_settings("watch")
@@ -85,7 +87,7 @@ def collect(ctx: StageContext, should_stop: ShouldStop | None = None) -> None:
         _start_neighbour(ctx, settings.neighbour)
     for number, window in enumerate(windows, start=1):
         ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
-        run_window(ctx, number, window["pods"], should_stop)
+        run_window(ctx, number, window["pods"], should_stop, extend)
         if number < len(windows):
             ctx.delete_pods(window["pods"])
             ctx.wait_healthy()
@@ -109,15 +111,24 @@ def _start_neighbour(ctx: StageContext, name: str) -> None:
         raise CommandError(describe_failures(failures))
 
 
-def run_window(ctx: StageContext, number: int, names: Sequence[str], should_stop: ShouldStop | None = None) -> None:
+def run_window(
+    ctx: StageContext,
+    number: int,
+    names: Sequence[str],
+    should_stop: ShouldStop | None = None,
+    extend: Extend | None = None,
+) -> None:
     """Create pods, watch them and save what happened. ``ctx`` must come from :func:`mask_output`."""
     cursor = ctx.get_journal_cursor()
     ctx.host.run(Command(argv=START, timeout_s=120))
     history = History()
     with ctx.try_quotas(names):
-        failures = _create_pods(ctx, names, history)
+        failures = _create_pods(ctx, names, history, extend)
+    created = [name for name in names if name not in failures]
     with ctx.load.record() as snapshots:
-        _wait(ctx, [name for name in names if name not in failures], history, should_stop)
+        _wait(ctx, created, history, should_stop)
+        if extend:
+            extend(ctx, created, history)
     pods = json.dumps(ctx.kubectl.get("pods", "-A"), indent=1) + "\n"
     output = ctx.host.run(Command(argv=STOP, timeout_s=150)).stdout
     events = read_pod_events(ctx)
@@ -143,7 +154,7 @@ def save_logs(ctx: StageContext, cursor: JournalPosition, window: object) -> Non
     ctx.save(f"kernel-{window}.log", select_lines(kernel, [OOM_KILL_MARK]))
 
 
-def _create_pods(ctx: StageContext, names: Sequence[str], history: History) -> dict[str, str]:
+def _create_pods(ctx: StageContext, names: Sequence[str], history: History, extend: Extend | None) -> dict[str, str]:
     """Create the pods, and Helm's hooks in the order of `helm install --wait`. Return why some were not created."""
     groups = []
     for hook in (PRE_INSTALL, "", POST_INSTALL):
@@ -156,6 +167,8 @@ def _create_pods(ctx: StageContext, names: Sequence[str], history: History) -> d
             created = [name for name in group if name not in failures]
             is_hook = bool(ctx.experiment.cases[group[0]].helm_hook)
             _wait(ctx, created, history, None if is_hook else _are_ready)
+            if extend:
+                extend(ctx, created, history)
     return failures
 
 

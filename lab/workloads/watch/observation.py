@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
-from lab.manifest.workloads import Object
+from lab.manifest.workloads import Object, list_mappings
 from lab.observe.containers import ContainerRecord
 from lab.observe.probes import OpenProbe, ProbeState
 from lab.observe.starvation import Starvation
@@ -51,6 +51,15 @@ class Usage:
     def is_full(self) -> bool:
         """Whether its peak is close enough to its limit to have caused an OOM kill."""
         return bool(self.limit_mib and self.peak_mib and self.peak_mib >= FULL * self.limit_mib)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FullVolume:
+    """An emptyDir volume that holds more than its ``sizeLimit``."""
+
+    name: str
+    used_bytes: int
+    limit: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,6 +176,15 @@ class WatchedPod:
     """The image volumes whose ``subPath`` the node's runtime ignores."""
     admission: Admission | None = None
     """What the API server said about its workload. Only `lab try` reads that."""
+    full_volumes: Sequence[FullVolume] = ()
+    """Only `lab try` measures them."""
+    ports: Sequence[int] = ()
+    """The TCP ports on which it was ever seen to listen. Only `lab try` samples them."""
+
+    def get_container_spec(self, name: str) -> Object:
+        """Return the spec of one of its containers or init containers."""
+        containers = list_mappings(self.spec, "initContainers") + list_mappings(self.spec, "containers")
+        return next((container for container in containers if container["name"] == name), {})
 
     def find_first_s(self, kind: Kind) -> float | None:
         """Return the time of its first event of a kind."""

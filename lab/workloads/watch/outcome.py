@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
-from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Hook, Probe
 from lab.observe.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule
+from lab.observe.starvation import Cause as StarvationCause
 from lab.observe.starvation import Starvation
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
@@ -29,6 +29,8 @@ ROUNDING_S = 1
 """The API server rounds times down to seconds."""
 CONTROLLER_LAG_S = 2
 """A controller learns of a pod's end so much later, and its deadline runs on."""
+VOLUME_CHECK_S = 130
+"""The kubelet measures a volume every one to two minutes, and looks for pods to evict every ten seconds."""
 
 
 class Outcome(enum.IntEnum):
@@ -70,18 +72,20 @@ class Cause(enum.Enum):
     NO_LONGER_READY = enum.auto()
     FAILING_PROBE = enum.auto()
     KEPT_RUNNING = enum.auto()
+    FULL_VOLUME = enum.auto()
     OVER_QUOTA = enum.auto()
     # These say why the lab cannot tell.
     STARVED = enum.auto()
     UNCLEAR_STATE = enum.auto()
     UNCLEAR_PROBE = enum.auto()
     READINESS_GATE = enum.auto()
+    STILL_STARTING = enum.auto()
     UNFINISHED = enum.auto()
     NEAR_DEADLINE = enum.auto()
     NO_PROBE_RESULT = enum.auto()
     YOUNG_KUBELET = enum.auto()
-    MAY_NEED_PEERS = enum.auto()
     # These only qualify an outcome.
+    MAY_NEED_PEERS = enum.auto()
     PROBE_ERROR = enum.auto()
     PROBE_NOT_SEEN = enum.auto()
     PROBE_UNREPORTED = enum.auto()
@@ -94,12 +98,24 @@ class Cause(enum.Enum):
     PARTIAL_MANIFEST = enum.auto()
 
 
-_UP_TO_THE_PROGRAM = (
+FAULTS = (
+    Cause.OOM_KILL,
     Cause.PROBE_KILL,
     Cause.HOOK_KILL,
+    Cause.START_ERROR,
     Cause.ERROR_EXIT,
+    Cause.RESTART_OF_ALL,
     Cause.RESTART,
+    Cause.INIT_RETRY,
     Cause.COMING_RESTART,
+    Cause.BEING_KILLED,
+)
+"""What can happen to a container."""
+_OWN_EXITS = (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART)
+_UP_TO_THE_PROGRAM = (
+    *_OWN_EXITS,
+    Cause.PROBE_KILL,
+    Cause.HOOK_KILL,
     Cause.BEING_KILLED,
     Cause.DEADLINE,
     Cause.JOB_FAILS,
@@ -109,6 +125,7 @@ _UP_TO_THE_PROGRAM = (
     Cause.NO_LONGER_READY,
     Cause.FAILING_PROBE,
     Cause.KEPT_RUNNING,
+    Cause.STILL_STARTING,
     Cause.UNFINISHED,
 )
 """What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
@@ -127,8 +144,6 @@ class Indication:
     """How long a watch has to last to decide it."""
     starvation: Starvation | None = None
     schedule: Schedule | None = None
-    alone: Assessment | None = None
-    """What became of a pod without its peers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,7 +177,10 @@ def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Assessment:
     """Return the outcome of a pod at the end of its watch."""
     assessment = replace(_find_outcome(pod, expected), expectations=expected)
     if _may_need_peers(pod, assessment):
-        assessment = _cannot_tell(Indication(Cause.MAY_NEED_PEERS, alone=assessment))
+        # A program that waits may be waiting for its peers. One that exits has failed, whatever it missed.
+        has_exited = any(indication.cause in _OWN_EXITS for indication in assessment.indications)
+        outcome = assessment.outcome if has_exited else Outcome.UNKNOWN
+        assessment = Assessment(outcome, assessment.indications, (Indication(Cause.MAY_NEED_PEERS),))
     admission = pod.admission
     # The pods of a Job take turns.
     if admission and admission.admitted_pods is not None and not expected.is_job:
@@ -194,10 +212,10 @@ def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
 def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
     if failures := tuple(_iter_failures(pod)):
         return Assessment(Outcome.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
-    for name, container in pod.containers.items():
-        is_working = container.is_running and not (container.has_failed or container.was_signalled)
-        if container.starvation and not (expected.must_complete and is_working):
-            return _cannot_tell(Indication(Cause.STARVED, name, starvation=container.starvation))
+    if pod.full_volumes:
+        return Assessment(Outcome.NOT_READY, (Indication(Cause.FULL_VOLUME, needed_s=_compute_eviction_s(pod)),))
+    if starved := _find_starved(pod, expected):
+        return _cannot_tell(starved)
     if pod.problem:
         return Assessment(Outcome.NOT_READY if pod.is_problem_own else Outcome.UNKNOWN, (Indication(Cause.OBSTACLE),))
     if killing := _check_signals(pod):
@@ -207,6 +225,51 @@ def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
         assessment = _check_containers(pod, expected) or _check_probes(pod, expected) or _check_readiness(pod, expected)
     overrun = _check_deadline(pod, expected)
     return overrun if overrun and overrun.outcome <= assessment.outcome else assessment
+
+
+def _compute_eviction_s(pod: WatchedPod) -> float:
+    return pod.end_s - (pod.started_s or pod.end_s) + VOLUME_CHECK_S
+
+
+def _find_starved(pod: WatchedPod, expected: Expectations) -> Indication | None:
+    """Return the first container whose state a starved node may have decided.
+
+    One that is still at work on its start explains why the pod is not ready, and why the later ones do not exist.
+    """
+    for name, container in pod.containers.items():
+        is_working = container.is_running and not (container.has_failed or container.was_signalled)
+        if is_working and (container.kind == INIT or _find_startup_allowance(pod, name, expected)):
+            return None
+        if container.starvation and not (expected.must_complete and is_working):
+            return Indication(Cause.STARVED, name, starvation=container.starvation)
+    return None
+
+
+def _assess_initialization(pod: WatchedPod, name: str) -> Assessment:
+    """A slow kubelet or runtime does not keep a running program from ending."""
+    starvation = pod.containers[name].starvation
+    if starvation and starvation.cause is StarvationCause.SERVICES:
+        starvation = None
+    running = Indication(Cause.STILL_INITIALIZING, name, elapsed_s=_compute_running_s(pod, name), starvation=starvation)
+    return Assessment(Outcome.UNKNOWN if starvation else Outcome.NOT_READY, (running,))
+
+
+def _find_startup_allowance(pod: WatchedPod, name: str, expected: Expectations) -> Indication | None:
+    """The failures of a startup probe are expected until the kubelet kills the container for them."""
+    container = pod.containers[name]
+    schedule = read_schedule(pod.get_container_spec(name), Probe.STARTUP)
+    if schedule is None or container.ready or container.status is None or container.status.started:
+        return None
+    if expected.must_complete and container.kind == REGULAR_CONTAINER:
+        return None
+    needed_s = schedule.delay_s + schedule.compute_time_s(schedule.threshold)
+    elapsed_s = _compute_running_s(pod, name)
+    return Indication(Cause.STILL_STARTING, name, elapsed_s=elapsed_s, needed_s=needed_s, schedule=schedule)
+
+
+def _compute_running_s(pod: WatchedPod, name: str) -> float:
+    start = pod.containers[name].find(Kind.STARTED)
+    return pod.end_s - (start.time_s or pod.end_s) if start else 0
 
 
 def _cannot_tell(indication: Indication) -> Assessment:
@@ -346,14 +409,9 @@ def _find_probe_slack_s(pod: WatchedPod, expected: Expectations) -> int:
         return 0
     periods = []
     for name in pod.containers:
-        schedules = [read_schedule(_get_spec(pod, name), probe) for probe in (Probe.STARTUP, Probe.READINESS)]
+        schedules = [read_schedule(pod.get_container_spec(name), probe) for probe in (Probe.STARTUP, Probe.READINESS)]
         periods += [schedule.period_s for schedule in schedules if schedule]
     return max(periods, default=0)
-
-
-def _get_spec(pod: WatchedPod, name: str) -> Object:
-    containers = list_mappings(pod.spec, "initContainers") + list_mappings(pod.spec, "containers")
-    return next((container for container in containers if container["name"] == name), {})
 
 
 def _find_timing_starvation(pod: WatchedPod) -> Starvation | None:
@@ -373,29 +431,27 @@ def _check_containers(pod: WatchedPod, expected: Expectations) -> Assessment | N
         if not container.is_running:
             return _cannot_tell(Indication(Cause.UNCLEAR_STATE, name))
         if container.kind == INIT:
-            return Assessment(Outcome.NOT_READY, (Indication(Cause.STILL_INITIALIZING, name),))
-        must_be_ready = not expected.must_complete and not _list_completed(pod)
-        if silent := _find_silent_probe(pod, name):
-            holds_back_others = container.kind == SIDECAR and silent.probe is Probe.STARTUP
-            if must_be_ready or holds_back_others:
+            return _assess_initialization(pod, name)
+        if starting := _find_startup_allowance(pod, name, expected):
+            return _cannot_tell(starting)
+        if not expected.must_complete and not _list_completed(pod):
+            if silent := _find_silent_probe(pod, name):
                 return _cannot_tell(silent)
-        if must_be_ready:
             cause = Cause.NO_LONGER_READY if pod.find_first_s(Kind.UNREADY) else Cause.NEVER_READY
             return Assessment(Outcome.NOT_READY, (Indication(cause, name),))
     return None
 
 
 def _find_silent_probe(pod: WatchedPod, name: str) -> Indication | None:
-    """Return the probe that a running container waits for, unless it has failed.
+    """Return the readiness probe that a running container waits for, unless it has failed.
 
     A kubelet runs a plain readiness probe as soon as the container runs. Only one that is younger than the period
     first sleeps for a random part of it: see ``run`` in pkg/kubelet/prober/worker.go.
     """
     container = pod.containers[name]
-    spec = _get_spec(pod, name)
+    spec = pod.get_container_spec(name)
     startup = read_schedule(spec, Probe.STARTUP)
-    has_started = container.status is not None and container.status.started
-    probe = Probe.STARTUP if startup and not has_started else Probe.READINESS
+    probe = Probe.READINESS
     schedule = read_schedule(spec, probe)
     kinds = (Kind.PROBE_FAILED, Kind.PROBE_ERROR)
     failed = {
@@ -405,8 +461,7 @@ def _find_silent_probe(pod: WatchedPod, name: str) -> Indication | None:
         return None
     if "" in failed:
         return Indication(Cause.UNCLEAR_PROBE, name, probe=probe)
-    start = container.find(Kind.STARTED)
-    running_s = pod.end_s - (start.time_s or pod.end_s) if start else 0
+    running_s = _compute_running_s(pod, name)
     is_plain = not startup and not schedule.delay_s and schedule.successes == 1
     cause = Cause.YOUNG_KUBELET if is_plain and LAG_S < running_s < schedule.period_s else Cause.NO_PROBE_RESULT
     needed_s = schedule.delay_s + schedule.compute_time_s(schedule.successes)

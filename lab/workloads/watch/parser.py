@@ -27,6 +27,7 @@ from lab.rules.statuses import STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import IMAGE_FAULTS, describe_hook, explain_stuck, find_running_hook
 from lab.workloads.watch import shutdown
+from lab.workloads.watch.history import History
 from lab.workloads.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
 
 LEAST_RUN_S = 2.0
@@ -71,6 +72,24 @@ def parse(raw: Raw) -> Watched:
         has_services=has_services,
         watched_s=watched_s,
     )
+
+
+def preview(
+    node_texts: Raw, pods: Sequence[JSON], events: str, history: History, now_s: float
+) -> dict[str, WatchedPod]:
+    """Read pods while their watch still runs, as if it ended now. They lack logs, counters and load samples."""
+    start_s = min((parse_time(pod["metadata"]["creationTimestamp"]) or now_s for pod in pods), default=now_s)
+    records = [{"kind": "start", "program": "pod-watch", "version": 1, "t": start_s}, {"kind": "end", "t": now_s}]
+    raw = {
+        **node_texts,
+        "pods-1.json": json.dumps({"items": pods}, indent=1),
+        "events-1.json": events,
+        "history-1.json": history.format(),
+        "controller-1.json": json.dumps({"not_created": {}, "snapshots": []}),
+        "watch-1.jsonl": "\n".join(map(json.dumps, records)),
+    }
+    window = _Window(raw, 1, None, Waits())
+    return {name: window.read_pod(name, has_services=False) for name in window.pods}
 
 
 class _Window:

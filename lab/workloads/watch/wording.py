@@ -5,18 +5,18 @@ from __future__ import annotations
 import itertools
 from typing import assert_never
 
-from lab.core.formatting import count
+from lab.core.formatting import MIB, count, format_size
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER
-from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide, list_error_codes
+from lab.workloads.watch.observation import FullVolume, Usage, WatchedContainer, WatchedPod
+from lab.workloads.watch.outcome import FAULTS, Assessment, Cause, Indication, Outcome, decide, list_error_codes
 
 _COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
 """Their sentences have the number of pods."""
 _WITHOUT_INDICATION = {
     Outcome.READY: "ready",
     Outcome.COMPLETED: "completed",
-    Outcome.UNKNOWN: "cannot tell: at the end of the watch, its status said neither that it is ready nor that it ended",
+    Outcome.UNKNOWN: "at the end of the watch, its status said neither that it is ready nor that it ended",
 }
 
 
@@ -60,7 +60,7 @@ def _describe_indications(
     pod: WatchedPod, assessment: Assessment, name: str, indications: list[Indication]
 ) -> list[str]:
     """The failures of one container share a subject."""
-    if name and assessment.outcome is Outcome.FAILED:
+    if name and all(indication.cause in FAULTS for indication in indications):
         faults = [_describe_fault(pod, pod.containers[name], indication) for indication in indications]
         noun = "init container" if pod.containers[name].kind == INIT else "container"
         return [f"{noun} {name} {' and '.join(faults)}"]
@@ -114,7 +114,14 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
         case Cause.NOT_CREATED:
             return f"container {name} never started: {container.message or container.describe_state()}"
         case Cause.STILL_INITIALIZING:
-            return f"never started: init container {name} is still running"
+            text = f"init container {name} still runs after {indication.elapsed_s:.0f} s, so the pod has not started"
+            return _add_starvation(text, indication)
+        case Cause.STILL_STARTING:
+            assert indication.schedule is not None
+            allowance = f"its startup probe allows {indication.schedule.allowance_s} s"
+            return f"container {name} is still starting after {indication.elapsed_s:.0f} s; {allowance}"
+        case Cause.FULL_VOLUME:
+            return f"{' and '.join(map(_describe_volume, pod.full_volumes))}, so the kubelet will evict the pod"
         case Cause.NEVER_READY:
             return f"container {name} never became ready"
         case Cause.NO_LONGER_READY:
@@ -133,9 +140,7 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             assert pod.admission is not None
             return f"not ready: its quota admits only {_count_pods(assessment, pod.admission.admitted_pods)}"
         case Cause.MAY_NEED_PEERS:
-            assert indication.alone is not None
-            alone = _describe_unqualified(pod, indication.alone)
-            return f"cannot tell: only {_count_pods(assessment)} ran, and it may need its peers (alone: {alone})"
+            return f"only {_count_pods(assessment)} ran, and it may need its peers"
         case Cause.DISTINCT_PODS:
             return f"only {_count_pods(assessment)} ran, and the others may behave differently"
         case Cause.STUCK_ROLLOUT:
@@ -151,17 +156,15 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
         case Cause.JOB_COMPLETES:
             return "the Job completes all the same"
         case Cause.STARVED:
-            assert indication.starvation is not None
-            question = _ask(container, assessment)
-            return f"cannot tell whether container {name} {question}, because {indication.starvation.summarize()}"
+            return _add_starvation(_describe_starved(container, indication), indication)
         case Cause.UNCLEAR_STATE:
-            return f"cannot tell: the state of container {name} is {container.describe_state() or 'not reported'}"
+            return f"the state of container {name} is {container.describe_state() or 'not reported'}"
         case Cause.UNCLEAR_PROBE:
-            return f"cannot tell whether the {indication.probe} probe of container {name} still fails"
+            return f"the {indication.probe} probe of container {name} has failed, and its next result is not known"
         case Cause.COMING_DEADLINE:
             return f"the kubelet will end it after its activeDeadlineSeconds of {pod.spec['activeDeadlineSeconds']}"
         case Cause.READINESS_GATE:
-            return "cannot tell: its containers are ready, but nothing in the lab sets its readinessGates"
+            return "its containers are ready, but nothing in the lab sets its readinessGates"
         case Cause.UNFINISHED:
             waiting = ", and Helm waits for that" if expected.is_hook else ""
             return f"has not completed after {indication.elapsed_s:.0f} s{waiting}"
@@ -179,25 +182,42 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             volumes = ", ".join(pod.ignored_sub_paths)
             return f"the node's containerd is older than 2.2, and ignores the subPath of image volume {volumes}"
         case _:
-            return f"container {name} {_describe_fault(pod, container, indication)}"
+            raise ValueError(f"{indication.cause} is the fault of a container")
 
 
 def _describe_silent_probe(indication: Indication) -> str:
     schedule = indication.schedule
     assert schedule is not None
-    subject = f"cannot tell: the {indication.probe} probe of container {indication.container}"
+    subject = f"container {indication.container} runs, but its {indication.probe} probe"
     if indication.cause is Cause.YOUNG_KUBELET:
         return f"{subject} has not run yet, as the lab's kubelet is younger than its period of {schedule.period_s} s"
     delay = f"an initial delay of {schedule.delay_s} s and " if schedule.delay_s else ""
     return f"{subject} has no result yet, with {delay}a period of {schedule.period_s} s"
 
 
-def _ask(container: WatchedContainer, assessment: Assessment) -> str:
+def _describe_volume(volume: FullVolume) -> str:
+    return f"volume {volume.name} holds {format_size(volume.used_bytes / MIB)}, above its sizeLimit of {volume.limit}"
+
+
+def _add_starvation(text: str, indication: Indication) -> str:
+    if indication.starvation is None:
+        return text
+    return f"{text}, but {indication.starvation.summarize()}, which can cause that"
+
+
+def _describe_starved(container: WatchedContainer, indication: Indication) -> str:
+    """Say what was seen of a container whose state a starved node may have decided."""
+    subject = f"container {indication.container}"
+    kill = container.find(Kind.PROBE_KILL)
     if container.has_timed_out:
-        return "starts"
-    if assessment.expectations.must_complete and not container.has_failed:
-        return "completes"
-    return "passes its probes" if container.has_failed or container.ready else "becomes ready"
+        return f"the runtime timed out while it started {subject}"
+    if kill:
+        return f"{subject} was killed after its {kill.probe} probe failed"
+    if container.has_failed or container.was_signalled:
+        return f"the kubelet stopped {subject}"
+    if indication.probe:
+        return f"the {indication.probe} probe of {subject} has failed"
+    return f"{subject} is not ready" if container.was_created else f"{subject} has not started"
 
 
 def _describe_kept_running(pod: WatchedPod, assessment: Assessment, name: str) -> str:
@@ -213,10 +233,10 @@ def _describe_deadline(assessment: Assessment, indication: Indication) -> str:
     deadline = f"its {field} of {expected.deadline_s}"
     elapsed = f"{indication.elapsed_s:.0f} s"
     if indication.starvation:
-        return f"cannot tell whether it meets {deadline}, because {indication.starvation.summarize()}"
+        return _add_starvation(f"it took {elapsed}, past {deadline}", indication)
     if indication.cause is Cause.NEAR_DEADLINE:
         subject = f"{expected.turns} such pods in turn take" if expected.turns > 1 else "it took"
-        return f"cannot tell whether it meets {deadline}: with the start on this node, {subject} about {elapsed}"
+        return f"with the start on this node, {subject} about {elapsed}, so it may miss {deadline}"
     if expected.is_job:
         return f"it ran for {elapsed}, past {deadline}, so the Job fails with DeadlineExceeded"
     return f"it was ready only after {elapsed}, past {deadline}, so `kubectl rollout status` fails"

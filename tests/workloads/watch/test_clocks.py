@@ -72,7 +72,7 @@ def test_a_probe_kill_after_the_last_sample_is_not_blamed():
 
     pods = stage.parse(cut).runs[0]
     assert decide_outcome(pods["probe-5"]).exit_code == 3
-    assert stage.describe_outcome(pods["probe-5"]).endswith("because the node may have been starved")
+    assert stage.describe_outcome(pods["probe-5"]).endswith("but the node may have been starved, which can cause that")
     assert not any("starved node" in remark for remark in stage.list_remarks(pods["probe-5"]))
     assert decide_outcome(pods["oom-4"]).exit_code == 1
     (judgement,) = decide(stage.STAGE, cut, "pods['probe-5'].restarts > 0")

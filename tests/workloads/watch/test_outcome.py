@@ -1,6 +1,7 @@
 """Outcomes of captured pods under the expectations of their controllers."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -80,7 +81,8 @@ def test_the_line_says_how_many_pods_ran(pods, peers, text):
         ("never-ready", Peers.DISCOVERED, Outcome.UNKNOWN),
         ("never-ready", Peers.ORDERED, Outcome.NOT_READY),
         ("never-ready", Peers.NONE, Outcome.NOT_READY),
-        ("crash-loop", Peers.NAMED, Outcome.UNKNOWN),
+        ("probe", Peers.NAMED, Outcome.UNKNOWN),
+        ("crash-loop", Peers.NAMED, Outcome.FAILED),
         ("oom", Peers.NAMED, Outcome.FAILED),
     ],
 )
@@ -89,6 +91,41 @@ def test_a_pod_that_may_need_its_peers_is_not_blamed(name, peers, outcome):
     assessment = decide(pod, Expectations(pods=3, peers=peers))
     assert assessment.outcome is outcome
     assert describe_outcome(pod, assessment).count("1 of 3 pods ran") == 1
+
+
+def test_an_exit_comes_before_the_doubt_about_peers():
+    code, text = answer(read_pod(WATCH, "crash-loop"), Expectations(pods=3, peers=Peers.DISCOVERED))
+    assert code == 1
+    assert re.fullmatch(
+        r"container app exited with code \d+, but only 1 of 3 pods ran, and it may need its peers", text
+    )
+
+
+def read_starting(raw=WATCH):
+    probe = {"tcpSocket": {"port": 80}, "periodSeconds": 10, "failureThreshold": 30}
+    fields = {"spec.containers.0.startupProbe": probe, "status.containerStatuses.0.started": False}
+    return read_pod(raw, "never-ready", fields)
+
+
+def starve_all(raw):
+    return starve(raw, json.loads(raw["controller-1.json"])["snapshots"][0]["wall"], lambda time_s: True)
+
+
+@pytest.mark.parametrize("raw", [WATCH, starve_all(WATCH)], ids=["idle", "starved"])
+def test_a_start_within_its_allowance_is_neither_blamed_nor_doubted(raw):
+    code, text = answer(read_starting(raw), Expectations())
+    assert code == 3
+    assert re.fullmatch(r"container app is still starting after \d+ s; its startup probe allows 300 s", text)
+
+
+def test_a_running_init_container_comes_before_the_starvation():
+    _, text = answer(read_pod(starve_all(WATCH), "init-hangs"), Expectations())
+    assert text.startswith("init container setup still runs after ")
+    assert text.endswith("but the node was starved, which can cause that")
+
+
+def test_the_deadline_of_a_job_ends_its_init_container():
+    assert list_causes(read_pod(WATCH, "init-hangs"), replace(JOB, deadline_s=5)) == [Cause.DEADLINE]
 
 
 def test_a_rollout_that_a_quota_stops_is_not_ready():
@@ -132,7 +169,7 @@ def read_unprobed(**settings):
 )
 def test_a_probe_that_has_not_failed_is_not_blamed(settings, text):
     pod = read_unprobed(**settings)
-    assert answer(pod, Expectations()) == (3, f"cannot tell: the readiness probe of container app {text}")
+    assert answer(pod, Expectations()) == (3, f"container app runs, but its readiness probe {text}")
     assert decide(pod).indications[0].needed_s > 600
 
 

@@ -34,11 +34,13 @@ def read_outcome(raw, name):
     return stage.describe_outcome(pod), decide_outcome(pod).exit_code
 
 
-@pytest.mark.parametrize(("name", "question"), [("probe-5", "passes its probes"), ("never-ready-7", "becomes ready")])
-def test_a_probe_or_a_slow_start_on_a_starved_node_is_not_blamed(name, question):
+@pytest.mark.parametrize(
+    ("name", "seen"), [("probe-5", "was killed after its liveness probe failed"), ("never-ready-7", "is not ready")]
+)
+def test_a_probe_or_a_slow_start_on_a_starved_node_is_not_blamed(name, seen):
     raw = starve_watch(WATCH)
 
-    assert read_outcome(raw, name) == (f"cannot tell whether container app {question}, because the node was starved", 3)
+    assert read_outcome(raw, name) == (f"container app {seen}, but the node was starved, which can cause that", 3)
     remark = stage.list_remarks(read_pod(raw, name))[0]
     assert "25% of its speed" in remark
     assert "measure again when this machine is quieter" in remark
@@ -183,7 +185,7 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
     edit_pod(raw, "pods-1.json", "ready-1", {"status.phase": "Pending", "status.containerStatuses": [status]})
 
     assert read_outcome(raw, "ready-1")[0].startswith("never started")
-    assert read_outcome(starve_watch(raw), "ready-1")[0].startswith("cannot tell") == is_late
+    assert ("the node was starved" in read_outcome(starve_watch(raw), "ready-1")[0]) == is_late
 
 
 @pytest.mark.parametrize(("error", "exit_code"), [("context deadline exceeded", 3), ("no such file", 1)])
@@ -205,4 +207,4 @@ def test_a_shortage_of_memory_is_named_although_the_node_was_starved():
     )
     watch.find_thrashing.return_value = Thrashing(reread_mib=90, stall_s=1, seconds=10)
     answer = advice.Answer.from_round(watch, "never-ready-7", Expectations())
-    assert "the node was starved, and container app is short of memory" in advice.describe("Pod", {"v1": answer})
+    assert "which can cause that, and container app is short of memory" in advice.describe("Pod", {"v1": answer})

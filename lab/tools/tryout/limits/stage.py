@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 
 from msgspec import structs
@@ -12,14 +12,14 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, CommandError
 from lab.experiment import Experiment
 from lab.kubernetes.status import NOT_CREATED, Status
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import Workload, get_mapping
 from lab.observe.starvation import LOAD_FILE
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.context import StageContext
-from lab.stages.common.contract import Stage
+from lab.stages.common.contract import Options, Stage
 from lab.stages.common.masked_output import mask_output
 from lab.stages.common.real_images import mask_text
-from lab.tools.tryout import rounds
+from lab.tools.tryout import extension, rounds, volumes
 from lab.tools.tryout.limits.bounds import Bounds
 from lab.tools.tryout.limits.narration import describe_round
 from lab.tools.tryout.limits.resources import apply_changes, list_changes
@@ -72,15 +72,30 @@ def _is_decided(status: Status, container: str) -> bool:
     return status.is_finished or bool(current.state.terminated) or _has_failed(status, container)
 
 
-def collect_samples(ctx: StageContext) -> None:
+def collect_samples(ctx: StageContext, extend: watch.Extend | None = None) -> None:
     """Watch the pods once."""
     with rounds.sample_memory(ctx):
-        watch.collect(ctx)
+        watch.collect(ctx, extend=extend)
+    ctx.save(volumes.FILE, volumes.measure(ctx.host, ctx.find_pods(ctx.experiment.pods).values()))
 
 
-def collect_life(ctx: StageContext) -> None:
+def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
+    """Return :data:`LIFE_STAGE` with a watch that lasts until it can answer for these workloads."""
+
+    def collect(ctx: StageContext) -> None:
+        extend = extension.Extension(workloads)
+        collect_life(ctx, extend)
+        ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds}) + "\n")
+
+    def params(options: Options) -> JSON:
+        return {**LIFE_STAGE.params(options), "extends_to_s": extension.LIMIT_S}
+
+    return replace(LIFE_STAGE, collect=collect, params=params)
+
+
+def collect_life(ctx: StageContext, extend: watch.Extend | None = None) -> None:
     """Watch the pods once, and then delete them."""
-    collect_samples(ctx)
+    collect_samples(ctx, extend)
     try:
         shutdown.collect(ctx)
     except CommandError as error:

@@ -168,7 +168,7 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
     if needed_s := max(
         (indication.needed_s or 0 for indication in indications if not indication.starvation), default=0
     ):
-        steps = math.floor(max(needed_s, answer.watch.duration_s) / DURATION_STEP_S) + 1
+        steps = math.floor(max(needed_s, answer.watch.duration_s + answer.watch.extended_s) / DURATION_STEP_S) + 1
         yield f"--duration {steps * DURATION_STEP_S} decides that."
     if _list_thrashing(answer.watch, answer.name):
         yield "Add --find-limit to test higher limits."

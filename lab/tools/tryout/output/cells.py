@@ -34,6 +34,7 @@ _LABELS = {
     Cause.UNCLEAR_PROBE: "cannot tell",
     Cause.NOT_CREATED: "not started",
     Cause.STILL_INITIALIZING: "still runs",
+    Cause.STILL_STARTING: "starting",
     Cause.NEVER_READY: "not ready",
     Cause.NO_LONGER_READY: "not ready",
     Cause.FAILING_PROBE: "probe fails",
@@ -41,8 +42,8 @@ _LABELS = {
     Cause.STARVED: "cannot tell",
     Cause.UNCLEAR_STATE: "cannot tell",
     Cause.INIT_RETRY: "retried",
-    Cause.NO_PROBE_RESULT: "cannot tell",
-    Cause.YOUNG_KUBELET: "cannot tell",
+    Cause.NO_PROBE_RESULT: "not probed",
+    Cause.YOUNG_KUBELET: "not probed",
 }
 
 

@@ -234,7 +234,8 @@ def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> lis
     notes = []
     if outcomes & {Outcome.READY, Outcome.NOT_READY}:
         change = "yet fail or become ready" if Outcome.NOT_READY in outcomes else "fail later"
-        text = f"Containers that still ran after {rounds[last].duration_s:g} s (--duration) may {change}."
+        seconds = rounds[last].duration_s + round(rounds[last].extended_s)
+        text = f"Containers that still ran after {seconds:g} s (--duration) may {change}."
         notes.append(Line(text, "dim"))
     if others:
         text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
