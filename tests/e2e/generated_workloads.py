@@ -1,4 +1,4 @@
-"""Workloads from a seed: kinds, replicas, quotas, mistakes, init containers, probes, hooks, deadlines and exits."""
+"""Workloads from a seed: kinds, replicas, quotas, claims, mistakes, slow starts, probes, hooks, deadlines and exits."""
 
 import random
 
@@ -12,6 +12,9 @@ OPEN = {"tcpSocket": {"port": 8080}, "timeoutSeconds": 5}
 CLOSED = {"tcpSocket": {"port": 81}}
 QUOTA = "example.com/pods"
 """The annotation with the number of pods that the workload's namespace allows."""
+STORAGE = "example.com/storage"
+"""The annotation with the storage that it allows. Each replica claims 1Gi."""
+HELM_HOOK = "helm.sh/hook"
 SERVERS = ("Pod", "Deployment", "StatefulSet", "DaemonSet")
 
 
@@ -28,7 +31,23 @@ def choose(rng, harmless, harmful, share=0.1):
     return rng.choice(harmful if rng.random() < share else harmless)
 
 
+def build_slow_server(rng):
+    """It outlasts the usual watch."""
+    probes = choose(
+        rng,
+        [
+            {"startupProbe": OPEN | {"periodSeconds": 5, "failureThreshold": 30}, "livenessProbe": OPEN},
+            {"readinessProbe": OPEN | {"periodSeconds": 5}},
+        ],
+        [{"startupProbe": OPEN | {"periodSeconds": 5, "failureThreshold": 7}}],
+        0.25,
+    )
+    return build_container("app", f"sleep 45; {SERVE}", **probes)
+
+
 def build_server(rng):
+    if rng.random() < 0.15:
+        return build_slow_server(rng)
     script = choose(rng, [SERVE], ["sleep 3", "sleep 3; exit 4", FAILS_ONCE + SERVE, OOM, ""], 0.2)
     probes = choose(
         rng,
@@ -55,7 +74,7 @@ def build_server(rng):
 
 
 def build_task(rng):
-    script = choose(rng, ["sleep 3", "sleep 14"], ["exit 4", FAILS_ONCE + "true", OOM, ""], 0.25)
+    script = choose(rng, ["sleep 3", "sleep 14", "sleep 40"], ["exit 4", FAILS_ONCE + "true", OOM, ""], 0.25)
     probes = rng.choice([{}, {}, {"readinessProbe": CLOSED}, {"livenessProbe": CLOSED | {"failureThreshold": 30}}])
     return build_container("app", script, **probes)
 
@@ -96,6 +115,8 @@ def build_workload(rng, name):
                 metadata |= {"namespace": name, "annotations": {QUOTA: str(rng.choice([1, 2, 3]))}}
         if kind == "StatefulSet":
             fields["podManagementPolicy"] = "Parallel"
+            if "namespace" not in metadata:
+                add_claim(rng, metadata, fields)
         return {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": fields | {"template": template}}
     job = {"template": template, "backoffLimit": rng.choice([0, 1, 2])}
     if deadline_s := rng.choice([None, 300, 8]):
@@ -103,6 +124,40 @@ def build_workload(rng, name):
     if kind == "CronJob":
         job = {"schedule": "0 0 29 2 *", "jobTemplate": {"spec": job}}
     return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": job}
+
+
+def add_claim(rng, metadata, fields):
+    name = metadata["name"]
+    metadata |= {"namespace": name, "annotations": {STORAGE: rng.choice(["500Mi", "2Gi", "3Gi", "3Gi"])}}
+    claim = {"accessModes": ["ReadWriteOnce"], "storageClassName": name, "resources": {"requests": {"storage": "1Gi"}}}
+    fields["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+
+
+def build_migration(rng, workload):
+    """Return a short Job that shares the quota of a workload. It comes first, so it takes over the annotation."""
+    name = f"{workload['metadata']['name']}-job"
+    annotations = workload["metadata"].pop("annotations") | rng.choice([{}, {HELM_HOOK: "pre-install"}])
+    namespace = workload["metadata"]["namespace"]
+    metadata = {"name": name, "namespace": namespace, "labels": {"app": name}, "annotations": annotations}
+    spec = {
+        "containers": [build_container("app", "sleep 2")],
+        "volumes": [{"name": "state", "emptyDir": {}}],
+        "restartPolicy": "Never",
+    }
+    template = {"metadata": {"labels": {"app": name}}, "spec": spec}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": template}}
+
+
+def list_volumes(workload):
+    """Return what a provisioner would create for the claims of a workload."""
+    name = workload["metadata"]["name"]
+    volumes = []
+    for number in range(3 if "volumeClaimTemplates" in workload["spec"] else 0):
+        spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": name}
+        spec["hostPath"] = {"path": "/tmp"}
+        metadata = {"name": f"{name}-{number}"}
+        volumes.append({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+    return volumes
 
 
 def add_mistake(rng, workload):
@@ -120,11 +175,13 @@ def add_mistake(rng, workload):
 
 def list_context(workload):
     """Return the objects to apply before a workload."""
-    pods = workload["metadata"].get("annotations", {}).get(QUOTA)
-    if pods is None:
+    annotations = workload["metadata"].get("annotations", {})
+    resources = {QUOTA: "pods", STORAGE: "requests.storage"}
+    hard = {resource: annotations[key] for key, resource in resources.items() if key in annotations}
+    if not hard:
         return []
     name = workload["metadata"]["namespace"]
-    quota = {"metadata": {"name": "pods", "namespace": name}, "spec": {"hard": {"pods": pods}}}
+    quota = {"metadata": {"name": "budget", "namespace": name}, "spec": {"hard": hard}}
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}},
         {"apiVersion": "v1", "kind": "ResourceQuota", **quota},
@@ -132,11 +189,13 @@ def list_context(workload):
 
 
 def generate(seed, count):
+    """Return groups of workloads that belong together."""
     rng = random.Random(seed)
-    workloads = {}
+    groups = []
     for number in range(1, count + 1):
         workload = build_workload(rng, f"w{number}")
         if rng.random() < 0.12:
             add_mistake(rng, workload)
-        workloads[f"w{number}"] = workload
-    return workloads
+        has_migration = QUOTA in workload["metadata"].get("annotations", {}) and rng.random() < 0.7
+        groups.append([build_migration(rng, workload), workload] if has_migration else [workload])
+    return groups

@@ -9,6 +9,7 @@ import os
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -20,26 +21,37 @@ from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.conftest import NEWEST
-from tests.e2e.generated_workloads import generate, list_context
+from tests.e2e.generated_workloads import HELM_HOOK, generate, list_context, list_volumes
 from tests.engines import Engine
 from tests.kubernetes.kept import build_pod, keep_cluster
 from tests.manifest_helper import load_workloads
 
 pytestmark = pytest.mark.e2e
 
-WORKLOADS = generate(int(os.environ.get("LAB_TEST_SEED", "1")), 40)
+GROUPS = generate(int(os.environ.get("LAB_TEST_SEED", "1")), 40)
+WORKLOADS = {workload["metadata"]["name"]: workload for group in GROUPS for workload in group}
 BATCH = 8
 SMALL_BATCH = 2
 """On a slow machine, the start of eight pods starves the node. The lab then advises fewer pods."""
-WATCH_S = 25
-ORACLE_S = 75
-"""From the creation of a batch. The slowest probe kills 45 s after the start of its container."""
+ORACLE_S = 100
+"""From the creation of a batch. The slowest pod is ready, or killed, about a minute after its start."""
+LAB = f"""
+from lab.cli.main import start
+from lab.tools.tryout import extension
+extension.LIMIT_S = {ORACLE_S}
+start()
+"""
+"""The lab waits for as long as the oracle does."""
 
 
-def list_batches(names=WORKLOADS, size=BATCH):
-    remaining = iter(names)
+def list_batches(groups=GROUPS, size=BATCH):
+    remaining = iter(groups)
     while batch := list(itertools.islice(remaining, size)):
-        yield batch
+        yield list_names(itertools.chain.from_iterable(batch))
+
+
+def list_names(workloads):
+    return [workload["metadata"]["name"] for workload in workloads]
 
 
 def is_undecided_by_starvation(assessment):
@@ -56,9 +68,9 @@ def ask_the_lab(names, folder, cache, artifacts):
         # Without a namespace, it would be placed in that of another workload's quota.
         items += [*list_context(workload), workload | {"metadata": {"namespace": "default"} | workload["metadata"]}]
     manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    flags = [f"--duration={WATCH_S}", f"--versions={NEWEST}", "--node-cpus=2", f"--results={folder / 'results'}"]
+    flags = [f"--versions={NEWEST}", "--node-cpus=2", f"--results={folder / 'results'}"]
     environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "COLUMNS": "80"}
-    argv = [sys.executable, "-m", "lab", "try", str(manifest), "--real-images", *flags]
+    argv = [sys.executable, "-c", LAB, "try", str(manifest), "--real-images", *flags]
     result = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=900)
     print(result.stdout)
     (attempt,) = Store(folder / "results").attempts(quick=True)
@@ -86,7 +98,7 @@ def ask_the_cluster(names, cluster):
 
 def submit(workload, cluster):
     """Return whether the API server accepts a workload."""
-    if context := list_context(workload):
+    if context := [*list_context(workload), *list_volumes(workload)]:
         cluster.apply(*context)
     result = cluster.try_kubectl("apply", "-f", "-", stdin=json.dumps(workload))
     if result.returncode:
@@ -95,6 +107,11 @@ def submit(workload, cluster):
     if workload["kind"] == "CronJob":
         name = workload["metadata"]["name"]
         cluster.kubectl("create", "job", name, f"--from=cronjob/{name}")
+    if HELM_HOOK in workload["metadata"].get("annotations", {}):
+        job = f"job/{workload['metadata']['name']}"
+        cluster.kubectl(
+            "wait", "--for=condition=Complete", job, "-n", workload["metadata"]["namespace"], "--timeout=90s"
+        )
     return True
 
 
@@ -118,24 +135,41 @@ def has_condition(obj, name):
     return any(item["type"] == name and item["status"] == "True" for item in obj["status"].get("conditions", ()))
 
 
-def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
+def collect_answers(cache, artifacts, folder):
     answers = {}
     for batch in list_batches():
-        answers |= ask_the_lab(batch, tmp_path / batch[0], cache, artifacts)
-    starved = [name for name, (assessment, _) in answers.items() if is_undecided_by_starvation(assessment)]
-    for batch in list_batches(starved, SMALL_BATCH):
-        answers |= ask_the_lab(batch, tmp_path / f"{batch[0]}-again", cache, artifacts)
-    (tmp_path / "idle.json").write_text(json.dumps(build_pod("idle")))
+        answers |= ask_the_lab(batch, folder / batch[0], cache, artifacts)
+    starved = {name for name, (assessment, _) in answers.items() if is_undecided_by_starvation(assessment)}
+    for batch in list_batches([group for group in GROUPS if starved.intersection(list_names(group))], SMALL_BATCH):
+        answers |= ask_the_lab(batch, folder / f"{batch[0]}-again", cache, artifacts)
+    return answers
+
+
+def collect_news(cache, artifacts, folder):
+    (folder / "idle.json").write_text(json.dumps(build_pod("idle")))
     news = {}
-    with keep_cluster(Engine(), cache, artifacts, str(tmp_path / "idle.json"), "--node-cpus=2") as cluster:
+    with keep_cluster(Engine(), cache, artifacts, str(folder / "idle.json"), "--node-cpus=2") as cluster:
         for batch in list_batches():
             news |= ask_the_cluster(batch, cluster)
+    return news
 
+
+def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
+    """No generated workload depends on its peers, so every doubt is needless."""
+    with ThreadPoolExecutor() as pool:
+        pending = pool.submit(collect_answers, cache, artifacts, tmp_path)
+        news = collect_news(cache, artifacts, tmp_path)
+        answers = pending.result()
+
+    errors = {"false good news": [], "false alarms": [], "needless doubt": []}
     for name, (assessment, sentence) in answers.items():
         print(name, WORKLOADS[name]["kind"], "good" if news[name] else "bad", assessment.outcome.name, sentence)
-    decided = {
-        name: assessment for name, (assessment, _) in answers.items() if assessment.outcome is not Outcome.UNKNOWN
-    }
-    assert [name for name, assessment in decided.items() if assessment.is_good != news[name]] == []
-    assert len(decided) >= 0.7 * len(WORKLOADS)
+        if assessment.outcome is Outcome.UNKNOWN:
+            errors["needless doubt"].append(name)
+        elif assessment.is_good != news[name]:
+            errors["false good news" if assessment.is_good else "false alarms"].append(name)
+    print(f"Of {len(WORKLOADS)} workloads: {errors}")
+    assert errors["false good news"] == []
+    assert errors["false alarms"] == []
+    assert len(errors["needless doubt"]) <= 0.1 * len(WORKLOADS)
     assert 0.2 <= sum(news.values()) / len(WORKLOADS) <= 0.8
