@@ -51,6 +51,9 @@ class Server:
             stdout = json.dumps({"items": [{"metadata": {"name": name}} for name in names]})
         elif line.endswith("/resourcequotas"):
             stdout = json.dumps({"items": [self._read_quota()]})
+        elif " patch " in line:
+            self.pods |= {name: 0 for name in self.pods if f"pod/{name}" in command.argv}
+            self.reads_left = self.frees_after
         elif " delete " in line:
             self.pods = {name: cpu for name, cpu in self.pods.items() if f"pod/{name}" not in command.argv}
             self.reads_left = self.frees_after

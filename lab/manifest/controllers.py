@@ -8,10 +8,14 @@ Malformed fields stay as they are, so that the API server names them.
 from typing import Any
 
 from lab.core.model import JSON
+from lab.manifest.numbers import convert_numerals
 from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_mappings
 
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX = "apps.kubernetes.io/pod-index"
+REVISION_LABEL = "controller-revision-hash"
+LONGEST_HASH = "x" * 10
+"""A revision's hash has a character for each decimal digit of a 32-bit number."""
 JOB_NAMES = ("batch.kubernetes.io/job-name", "job-name")
 COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
 INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
@@ -37,6 +41,36 @@ def add_identity(pod: JSON, workload: Workload) -> None:
         _add_job(pod, f"{_get_name(workload)}-{SCHEDULED_MINUTE}", job)
 
 
+def add_revision(pod: JSON, owner: Object | None) -> JSON:
+    """Return the pod with the revision label of its StatefulSet, which a long name makes invalid.
+
+    Only dry runs get it. ``owner`` must be one that the API server accepts.
+    """
+    if owner is None or owner["kind"] != "StatefulSet":
+        return pod
+    revision = f"{_find_own_name(owner)}-{LONGEST_HASH}"
+    labels = {**get_mapping(pod["metadata"], "labels"), REVISION_LABEL: revision}
+    return {**pod, "metadata": {**pod["metadata"], "labels": labels}}
+
+
+def build_claims(pod: JSON, owner: Object | None) -> dict[str, JSON]:
+    """Return the claims that a StatefulSet creates before a pod, by the names of their templates."""
+    spec = get_mapping(owner or {}, "spec")
+    claims = {}
+    for template in list_mappings(spec, "volumeClaimTemplates"):
+        written = get_mapping(template, "metadata")
+        name = str(written.get("name", ""))
+        metadata = {
+            "name": f"{name}-{pod['metadata']['name']}",
+            "namespace": pod["metadata"].get("namespace"),
+            "labels": {**get_mapping(written, "labels"), **get_mapping(get_mapping(spec, "selector"), "matchLabels")},
+            "annotations": get_mapping(written, "annotations"),
+        }
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata}
+        claims[name] = {**claim, "spec": get_mapping(template, "spec")}
+    return claims
+
+
 def list_new_volumes(owner: Object) -> tuple[str, ...]:
     """Return the volumes for which a StatefulSet creates an empty filesystem."""
     templates = list_mappings(get_mapping(owner, "spec"), "volumeClaimTemplates")
@@ -52,14 +86,18 @@ def starts_empty(claim_template: Object) -> bool:
 
 
 def _get_name(workload: Workload) -> str:
-    metadata = get_mapping(workload.owner, "metadata")
+    return _find_own_name(workload.owner) or workload.name
+
+
+def _find_own_name(owner: Object) -> str:
+    metadata = get_mapping(owner, "metadata")
     if metadata.get("generateName") and not metadata.get("name"):
         return f"{str(metadata['generateName'])[:58]}{RANDOM_SUFFIX}"
-    return workload.name
+    return str(metadata.get("name") or "")
 
 
 def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
-    ordinal = get_mapping(stateful_set, "ordinals").get("start") or 0
+    ordinal = convert_numerals(get_mapping(stateful_set, "ordinals").get("start")) or 0
     name = f"{set_name}-{ordinal}"
     _update(pod["metadata"], "labels", {POD_NAME_LABEL: name, POD_INDEX: str(ordinal)})
     spec = pod["spec"]

@@ -7,10 +7,12 @@ import re
 from collections.abc import Generator, Iterator
 from typing import Any
 
+from lab.manifest.numbers import parse_float
 from lab.manifest.yaml_values import Element, get_item_kind, is_object
 
 _SPACE = re.compile(r"[ \t\n\r]*")
-_DECODE = json.JSONDecoder().raw_decode
+_STRICT = json.JSONDecoder()
+_AS_KUBECTL = json.JSONDecoder(parse_float=parse_float)
 _SURROGATE = re.compile(r"(\\[^u]|\\u[dD][89abAB]..\\u[dD][c-fC-F]..)|\\u[dD][89a-fA-F]..")
 
 
@@ -21,13 +23,15 @@ def replace_lone_surrogates(text: str) -> str:
     return _SURROGATE.sub(lambda match: match[1] or "\\ufffd", text)
 
 
-def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
+def read_json(text: str, start: int, *, strict: bool = False) -> Iterator[Element | tuple[Any, int]]:
     """Yield the list items of the value at ``start``, then the value and its end offset. Raise ValueError if invalid.
 
     In the value, None replaces the items already yielded. Their line numbers are relative to ``start``.
+    Unless ``strict``, a whole number such as ``1.0`` is an integer.
     """
+    decoder = _STRICT if strict else _AS_KUBECTL
     if text[start] == "[":
-        rest, stop = yield from _stream(text, start, start, None)
+        rest, stop = yield from _stream(decoder, text, start, start, None)
         yield rest, stop
         return
     value: dict[str, Any] = {}
@@ -36,17 +40,19 @@ def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
         if value:
             pos = _skip(text, _expect(text, pos, ","))
         _expect(text, pos, '"')
-        key, pos = _decode(text, pos)
+        key, pos = _decode(decoder, text, pos)
         pos = _skip(text, _expect(text, _skip(text, pos), ":"))
         if key == "items" and text[pos : pos + 1] == "[":
-            value[key], pos = yield from _stream(text, pos, start, get_item_kind(value))
+            value[key], pos = yield from _stream(decoder, text, pos, start, get_item_kind(value))
         else:
-            value[key], pos = _decode(text, pos)
+            value[key], pos = _decode(decoder, text, pos)
         pos = _skip(text, pos)
     yield value, pos + 1
 
 
-def _stream(text: str, pos: int, start: int, kind: str | None) -> Generator[Element, None, tuple[list[Any], int]]:
+def _stream(
+    decoder: json.JSONDecoder, text: str, pos: int, start: int, kind: str | None
+) -> Generator[Element, None, tuple[list[Any], int]]:
     """Yield the objects of a list; return its other items and its end offset."""
     rest: list[Any] = []
     line = 0
@@ -55,7 +61,7 @@ def _stream(text: str, pos: int, start: int, kind: str | None) -> Generator[Elem
     while text[pos : pos + 1] != "]":
         if rest:
             pos = _skip(text, _expect(text, pos, ","))
-        value, stop = _decode(text, pos)
+        value, stop = _decode(decoder, text, pos)
         if is_object(value, kind):
             line += text.count("\n", counted, pos)
             counted = pos
@@ -67,9 +73,9 @@ def _stream(text: str, pos: int, start: int, kind: str | None) -> Generator[Elem
     return rest, pos + 1
 
 
-def _decode(text: str, pos: int) -> tuple[Any, int]:
+def _decode(decoder: json.JSONDecoder, text: str, pos: int) -> tuple[Any, int]:
     try:
-        return _DECODE(text, pos)
+        return decoder.raw_decode(text, pos)
     except RecursionError:
         raise ValueError("nested too deeply") from None
 

@@ -3,6 +3,7 @@
 import json
 
 from lab.core.model import JSON
+from lab.manifest.numbers import convert_numerals
 from lab.manifest.workloads import Object, Workload, drop_nulls, get_group, get_mapping, list_mappings
 
 _GROUPS = ("", "apps", "batch", "extensions")
@@ -23,8 +24,13 @@ def select_owner(workload: Workload) -> JSON | None:
     if not is_known or is_stored or owner is not workload.item.value:
         return None
     # The round trip turns dates back into strings.
-    plain = json.loads(json.dumps(owner, default=str))
+    plain = json.loads(json.dumps(convert_numerals(owner), default=str))
     return dict(drop_nulls(plain))
+
+
+def is_job(owner: Object | None) -> bool:
+    """Return whether the pods of a selected object are meant to end."""
+    return owner is not None and owner["kind"] in ("Job", "CronJob")
 
 
 def is_partial(owner: Object) -> bool:

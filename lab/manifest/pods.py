@@ -4,6 +4,7 @@ import re
 
 from lab.core.model import JSON
 from lab.manifest.controllers import add_identity
+from lab.manifest.numbers import convert_numerals
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 
 MEASURED = "lab/measured"
@@ -19,7 +20,7 @@ def make_pod_name(workload: Workload) -> str:
 
 def build_pod(workload: Workload) -> JSON:
     """Return the first pod that the workload's controller would create, under the lab's name for it."""
-    pod = build_from_template(workload)
+    pod: JSON = convert_numerals(build_from_template(workload))
     add_identity(pod, workload)
     return pod
 

@@ -287,7 +287,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
         counted = offset
         yielded = 0
         try:
-            for entry in read_json(text, offset):
+            for entry in read_json(text, offset, strict=document.strict):
                 if isinstance(entry, Element):
                     yielded += 1
                     source = document.derive(entry.text, line + entry.line)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from lab.manifest.numbers import read_integer
 from lab.manifest.read import Item, KeyPath
 
 Object = Mapping[str, Any]
@@ -115,7 +116,7 @@ class Workload:
         """The number of replicas; None if it is unknown or the kind has none."""
         default = 1 if self.is_pod or self.kind in _REPLICATED else None
         replicas = get_mapping(self.owner, "spec").get("replicas", default)
-        return replicas if type(replicas) is int else None
+        return read_integer(replicas)
 
     @property
     def parallel_pods(self) -> int:
@@ -125,7 +126,7 @@ class Workload:
         spec = get_mapping(self.owner, "spec")
         job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
         settings = (job.get("parallelism", 1), job.get("completions"))
-        counts = [number for number in settings if type(number) is int]
+        counts = [number for number in map(read_integer, settings) if number is not None]
         return max(0, min(counts, default=1))
 
     @property

@@ -5,6 +5,7 @@ A YAML node tree takes about 50 times the memory of its text, so none is built a
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -21,6 +22,8 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
+from lab.manifest.numbers import NOT_FINITE, Numeral
+
 MAX_DEPTH = 200
 """The nesting limit: several times the depth of the deepest Kubernetes objects."""
 
@@ -32,7 +35,8 @@ _LITERALS = {
 }
 _DECIMAL = re.compile(r"[+-]?(?:0|[1-9][0-9]{0,17})", re.ASCII)
 _OTHER_BASE = re.compile(r"([+-]?)0(?:[xX]([0-9a-fA-F]+)|[bB]([01]+)|[oO]?([0-7]+))", re.ASCII)
-_FLOAT = re.compile(r"[+-]?[0-9]*\.?[0-9]+(?:[eE][+-]?[0-9]+)?", re.ASCII)
+_FLOAT = re.compile(r"[+-]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][+-]?[0-9]+)?", re.ASCII)
+_RESOLVED_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float", "tag:yaml.org,2002:bool")
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,9 +256,9 @@ def _compute_allowed_ratio(count: int) -> float:
 
 
 def _parse_scalar(event: Any) -> Any:
-    """Return a string, integer, boolean or None. Floats stay strings, to preserve quantities and versions."""
+    """Return a string, integer, boolean or None. A float is a Numeral, to preserve quantities and versions."""
     text = event.value
-    if event.style or event.tag:
+    if (event.style or event.tag) and event.tag not in _RESOLVED_TAGS:
         return text
     if text in _LITERALS:
         return _LITERALS[text]
@@ -272,7 +276,8 @@ def _parse_scalar(event: Any) -> Any:
         return int(sign + octal, 8)
     if _DECIMAL.fullmatch(plain):
         return int(plain)
-    return plain if _FLOAT.fullmatch(plain) else text
+    is_float = _FLOAT.fullmatch(plain) and math.isfinite(float(plain))
+    return Numeral(plain) if is_float or NOT_FINITE.fullmatch(text) else text
 
 
 def _make_error(problem: str, event: Any) -> yaml.MarkedYAMLError:

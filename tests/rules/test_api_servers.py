@@ -23,6 +23,7 @@ from lab.experiment.cases import Case
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
 from lab.kubernetes.gates import resolve_gates
+from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.upstream import Installation
 from lab.manifest.workloads import drop_nulls
@@ -82,6 +83,7 @@ class Server:
     pods: int
     url: str
     session: requests.Session
+    kubectl: Kubectl
 
     @property
     def behaviour(self) -> qos.Behaviour:
@@ -183,7 +185,7 @@ def server(request, cache, artifacts, tmp_path_factory):
             session.verify = f"{plane_folder}/ca.crt"
             session.cert = (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key")
             url = config["clusters"][0]["cluster"]["server"]
-            api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
+            api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session, plane._build_kubectl())
             make_namespaces(api_server)
             yield api_server
     finally:

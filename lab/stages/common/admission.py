@@ -15,11 +15,13 @@ from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
-from lab.manifest.owners import is_partial
+from lab.manifest.controllers import add_revision, build_claims
+from lab.manifest.owners import is_job, is_partial
 from lab.manifest.workloads import get_group, get_mapping
 from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_quota_namespaces
+from lab.stages.common.quota_usage import end_pods, read_usage
 
 ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
@@ -28,7 +30,7 @@ MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 NOT_SERVED = "the server could not find the requested resource"
 _SUBJECT = re.compile(
-    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+: )?'
+    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+:\s)?'
 )
 
 
@@ -46,10 +48,11 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     name = pod.pod["metadata"]["name"]
     owner = _submit_owner(kubectl, case.owner, case.quota_namespace or case.namespace) if case.owner else None
     replicas = None
-    if case.owner and owner and owner.exit_status and (NOT_SERVED in owner.stderr or not is_partial(case.owner)):
-        original = owner
+    if case.owner and owner and owner.exit_status and (_is_not_found(owner) or not is_partial(case.owner)):
+        original = _name_unserved(owner, case.owner)
     else:
-        original, replicas = _submit_original(kubectl, pod, case)
+        accepted = case.owner if owner and not owner.exit_status else None
+        original, replicas = _submit_original(kubectl, pod.original, case, accepted)
     record: JSON = {
         "pod": name,
         **format_record(pod),
@@ -78,28 +81,77 @@ def _submit_owner(kubectl: Kubectl, owner: JSON, namespace: str) -> Completed:
     moved = {**owner, "metadata": {**get_mapping(owner, "metadata"), "namespace": namespace}}
     root = "apis" if get_group(owner) else "api"
     response = _post(kubectl, moved, f"/{root}/{owner['apiVersion']}", f"{owner['kind'].lower()}s")
-    if response.exit_status and NOT_SERVED in response.stderr:
-        return replace(response, stderr=f"{NOT_SERVED}: {owner['kind']} in {owner['apiVersion']}\n")
-    return require_response(response)
+    return response if _is_not_found(response) else require_response(response)
 
 
-def _submit_original(kubectl: Kubectl, pod: Substituted, case: Case) -> tuple[Completed, JSON | None]:
-    """Return the response to the original pod and, if its replicas were created, how many were admitted."""
-    name = pod.pod["metadata"]["name"]
+def _is_not_found(response: Completed) -> bool:
+    """Return whether the status has the reason NotFound. Its message differs between versions."""
+    return response.stderr.startswith("Error from server (NotFound)")
+
+
+def _name_unserved(response: Completed, owner: JSON) -> Completed:
+    """A 404 for a new object means that its API version is not served, but does not name it."""
+    if not _is_not_found(response):
+        return response
+    return replace(response, stderr=f"{NOT_SERVED}: {owner['kind']} in {owner['apiVersion']}\n")
+
+
+def _submit_original(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None) -> tuple[Completed, JSON | None]:
+    """Return the response to the original pod or a rejected claim, and how many replicas were admitted, if any.
+
+    ``owner`` is the workload, if the API server has accepted it.
+    """
+    pod = add_revision(pod, owner)
     # After an earlier stage has created its replicas, the pod would compete with them for the quota.
-    if not case.quota_namespace or _has_replicas(kubectl, name, case.quota_namespace):
-        return dry_run(kubectl, pod.original), None
-    moved = move_pod(pod.original, case.quota_namespace)
-    response = dry_run(kubectl, moved)
-    if response.exit_status or not case.replicas:
+    is_first = bool(case.quota_namespace) and not _has_replicas(kubectl, pod, owner, case.quota_namespace)
+    if is_first:
+        pod = move_pod(pod, case.quota_namespace)
+    for template, claim in build_claims(pod, owner).items():
+        response = dry_run(kubectl, claim, resource="persistentvolumeclaims")
+        if response.exit_status:
+            return replace(response, stderr=f"{format_claim_rejection(template, response.stderr)}\n"), None
+    response = dry_run(kubectl, pod)
+    if response.exit_status or not is_first or not case.replicas:
         return response, None
-    created = create_copies(kubectl, moved, name_copies(name, case.replicas))
-    return response, {"wanted": case.replicas, **created}
+    return response, {"wanted": case.replicas, **_create_replicas(kubectl, pod, case, owner)}
 
 
-def _has_replicas(kubectl: Kubectl, name: str, quota_namespace: str) -> bool:
-    residents = kubectl.get("pods", "-n", quota_namespace)["items"]
-    return any(item["metadata"]["name"] == f"{name}-1" for item in residents)
+def _has_replicas(kubectl: Kubectl, pod: JSON, owner: JSON | None, quota_namespace: str) -> bool:
+    first = _rename(pod, f"{pod['metadata']['name']}-1")
+    claims = list(build_claims(first, owner).values())
+    resource, obj = ("persistentvolumeclaims", claims[0]) if claims else ("pods", first)
+    residents = kubectl.get(resource, "-n", quota_namespace)["items"]
+    return any(item["metadata"]["name"] == obj["metadata"]["name"] for item in residents)
+
+
+def _create_replicas(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None) -> JSON:
+    """Create the pods of a workload, and count those that are admitted. Those of a Job or a hook then end."""
+    names = name_copies(pod["metadata"]["name"], case.replicas)
+    if build_claims(pod, owner):
+        return _create_with_claims(kubectl, pod, owner, names)
+    if not case.helm_hook and not is_job(case.owner):
+        return create_copies(kubectl, pod, names)
+    usage = read_usage(kubectl, case.quota_namespace)
+    created = create_copies(kubectl, pod, names)
+    if admitted := names[: created["admitted"]]:
+        end_pods(kubectl, case.quota_namespace, admitted, usage)
+    return created
+
+
+def _create_with_claims(kubectl: Kubectl, pod: JSON, owner: JSON | None, names: Sequence[str]) -> JSON:
+    """Create each pod after its claims, and stop at the first rejection, as the StatefulSet controller does."""
+    for admitted, name in enumerate(names):
+        for template, claim in build_claims(_rename(pod, name), owner).items():
+            response = require_response(kubectl.create(json.dumps(claim), check=False))
+            if response.exit_status:
+                return {"admitted": admitted, "rejection": format_claim_rejection(template, response.stderr)}
+        if rejection := create_copies(kubectl, pod, [name])["rejection"]:
+            return {"admitted": admitted, "rejection": rejection}
+    return {"admitted": len(names), "rejection": ""}
+
+
+def _rename(pod: JSON, name: str) -> JSON:
+    return {**pod, "metadata": {**pod["metadata"], "name": name}}
 
 
 def _explain_difference(pod: Substituted, original: Completed, substituted: Completed) -> str:
@@ -127,10 +179,7 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
     """Create copies of a pod that no scheduler places, as its controller would, and count those that are admitted."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     spec["schedulerName"] = NO_SCHEDULER
-    items = []
-    for name in names:
-        metadata = {**pod["metadata"], "name": name}
-        items.append({**pod, "metadata": metadata, "spec": spec})
+    items = [{**_rename(pod, name), "spec": spec} for name in names]
     manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
     result = require_response(kubectl.create(manifest, check=False))
     errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING_PREFIX)]
@@ -196,10 +245,15 @@ def _extract_resources(pod: JSON) -> JSON:
 def format_rejection(text: str) -> str:
     """Return the reason in kubectl's error output, on one line."""
     lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
-    message = " ".join(line for line in lines if line)
+    message = "\n".join(line for line in lines if line)
     reason = _SUBJECT.sub("", message)
-    # kubectl lists several reasons as bullets.
-    return reason.removeprefix("* ").replace(" * ", "; ")
+    # kubectl lists several reasons as bullets, each at the start of a line.
+    return reason.removeprefix("* ").replace("\n* ", "; ").replace("\n", " ")
+
+
+def format_claim_rejection(template: str, text: str) -> str:
+    """Return the reason in kubectl's error output about a claim of a StatefulSet."""
+    return f"its claim {template}: {format_rejection(text)}"
 
 
 def list_warnings(text: str) -> list[str]:

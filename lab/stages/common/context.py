@@ -191,7 +191,7 @@ class StageContext:
         self.delete_pods(stale)
         missing = [name for name in cases if name in stale or name not in existing]
         failures = {}
-        for name in missing:
+        for name in quota_trial.sort_by_turn(missing, self.experiment):
             try:
                 if rejection := self._admit(name, changes):
                     failures[name] = REJECTED + admission.format_rejection(rejection.stderr)

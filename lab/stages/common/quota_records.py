@@ -14,12 +14,13 @@ QUOTAS_PREFIX = "quotas-"
 EXCEEDED = "exceeded quota"
 STUCK = "a rollout is stuck"
 _POD_RESOURCES = ("pods", "count/pods", "cpu", "memory", "ephemeral-storage")
+_CLAIM_RESOURCES = ("requests.storage", "persistentvolumeclaims")
 _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
-    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources that pods use."""
+    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources that were counted."""
 
     name: str
     hard: dict[str, str]
@@ -27,16 +28,16 @@ class Quota:
 
     @classmethod
     def from_object(cls, obj: JSON) -> Quota:
-        """Leave out the usage of Services, claims and other objects, which the lab does not submit to the quota."""
+        """Leave out the usage of objects that the lab has not submitted to the quota, such as Services."""
         usage = obj.get("status", {}).get("used", {})
-        used = {resource: value for resource, value in usage.items() if _is_used_by_pods(resource)}
+        used = {resource: value for resource, value in usage.items() if _is_counted(resource, value)}
         hard = obj.get("spec", {}).get("hard", {})
         return cls(name=obj["metadata"]["name"], hard=dict(hard), used=used)
 
 
-def _is_used_by_pods(resource: str) -> bool:
-    if resource == "requests.storage":
-        return False
+def _is_counted(resource: str, used: str) -> bool:
+    if resource.endswith(_CLAIM_RESOURCES):
+        return used != "0"
     return resource in _POD_RESOURCES or resource.startswith(_POD_PREFIXES)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from fractions import Fraction
 
 from lab.core.model import JSON, CommandError, ParseError, WaitTimeout
 from lab.experiment import NAMESPACE, Experiment
@@ -12,14 +11,10 @@ from lab.experiment.cases import Case
 from lab.experiment.substitution.edited import IMAGE
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until
-from lab.rules.quantities import parse_quantity
 from lab.rules.rollout import compute_bounds
 from lab.stages.common import admission
-from lab.stages.common.quota_records import Quota
+from lab.stages.common.quota_usage import RELEASE_S, list_quotas, read_usage, wait_for_release
 
-Usage = dict[tuple[str, str], Fraction]
-"""The used amounts by quota and resource."""
-RELEASE_S = 60.0
 _ERRORS = (CommandError, ParseError, WaitTimeout)
 """These leave the question of a rollout open, but do not keep the pods from being measured."""
 
@@ -30,12 +25,26 @@ def find_empty_namespaces(kubectl: Kubectl, cases: Sequence[Case]) -> list[str]:
     return [quota_namespace for quota_namespace in quota_namespaces if not _list_pods(kubectl, quota_namespace)]
 
 
+def sort_by_turn(names: Sequence[str], experiment: Experiment) -> list[str]:
+    """Return the cases in the order in which their pods meet a quota. Within a turn, that is the input's order."""
+    return sorted(names, key=lambda name: _get_turn(experiment.cases[name]))
+
+
+def _get_turn(case: Case) -> int:
+    if not case.quota_namespace:
+        return 0
+    if case.helm_hook == "pre-install":
+        return -1
+    is_scheduled = case.owner is not None and case.owner["kind"] == "CronJob"
+    return 1 if case.helm_hook or is_scheduled else 0
+
+
 def try_namespace(kubectl: Kubectl, experiment: Experiment, quota_namespace: str) -> str:
     """Return the record of a namespace's quotas and rollouts."""
     cases = {name: case for name, case in experiment.cases.items() if case.quota_namespace == quota_namespace}
     record: JSON = {"namespace": quota_namespace, "pods": list(cases), "quotas": [], "rollouts": {}, "error": ""}
     try:
-        record["quotas"] = _list_quotas(kubectl, quota_namespace)
+        record["quotas"] = list_quotas(kubectl, quota_namespace)
         residents = _list_pods(kubectl, quota_namespace)
     except _ERRORS as error:
         record["error"] = str(error)
@@ -56,11 +65,6 @@ def try_namespace(kubectl: Kubectl, experiment: Experiment, quota_namespace: str
 
 def _list_pods(kubectl: Kubectl, quota_namespace: str) -> set[str]:
     return {pod["metadata"]["name"] for pod in kubectl.get("pods", "-n", quota_namespace)["items"]}
-
-
-def _list_quotas(kubectl: Kubectl, quota_namespace: str) -> list[JSON]:
-    response = kubectl.raw(f"/api/v1/namespaces/{quota_namespace}/resourcequotas")
-    return list(parse_object(response)["items"])
 
 
 def _count_replicas(case: Case, residents: set[str]) -> int:
@@ -112,7 +116,7 @@ def _try_surge(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
     """Create the surge pods and release them. Return how many were admitted."""
     quota_namespace = pod["metadata"]["namespace"]
     names = admission.name_copies(f"{pod['metadata']['name']}-surge", wanted)
-    usage = _read_usage(kubectl, quota_namespace)
+    usage = read_usage(kubectl, quota_namespace)
 
     def probe() -> tuple[JSON | None, str]:
         result = admission.create_copies(kubectl, pod, names)
@@ -120,7 +124,7 @@ def _try_surge(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
         is_outdated = result["rejection"] and _admits(kubectl, pod)
         if result["admitted"]:
             kubectl.request_deletion(quota_namespace, names)
-            _wait_for_release(kubectl, quota_namespace, usage)
+            wait_for_release(kubectl, quota_namespace, usage)
         if is_outdated:
             return None, "the API server rejected a pod and then admitted it"
         return result, ""
@@ -132,26 +136,3 @@ def _admits(kubectl: Kubectl, pod: JSON) -> bool:
     # The pod's own name may be that of another workload's replica.
     metadata = {**pod["metadata"], "name": f"{pod['metadata']['name']}-next"}
     return admission.dry_run(kubectl, {**pod, "metadata": metadata}).exit_status == 0
-
-
-def _read_usage(kubectl: Kubectl, quota_namespace: str) -> Usage:
-    """Return numbers, because the admission plugin and the controller may write one quantity in different units."""
-    usage = {}
-    for quota in map(Quota.from_object, _list_quotas(kubectl, quota_namespace)):
-        for resource, value in quota.used.items():
-            usage[quota.name, resource] = parse_quantity(value)
-    return usage
-
-
-def _wait_for_release(kubectl: Kubectl, quota_namespace: str, before: Usage) -> None:
-    """Wait for the quota controller, which frees the quota of deleted pods."""
-
-    def probe() -> tuple[bool, str]:
-        usage = _read_usage(kubectl, quota_namespace)
-        held = []
-        for (name, resource), amount in before.items():
-            if usage[name, resource] > amount:
-                held.append(f"{resource} of {name}")
-        return not held, f"they still use {', '.join(held)}"
-
-    wait_until("the quotas to release the surge pods", probe, Deadline.after(RELEASE_S), interval_s=0.1)

@@ -11,10 +11,12 @@ from lab.core.model import EXIT_OK, JSON, NodeError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
 from lab.kubernetes.kubectl import REJECTION
+from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping
-from lab.stages.common.admission import format_rejection, list_warnings
+from lab.stages.common.admission import format_claim_rejection, format_rejection, list_warnings
+from lab.stages.common.quota_records import EXCEEDED
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
 from lab.tools.why.computing import explain_stored
@@ -62,28 +64,49 @@ def _place(obj: JSON, workload: Workload, cluster: ClusterReader) -> JSON:
     return {**obj, "metadata": metadata}
 
 
-def _submit_owner(workload: Workload, cluster: ClusterReader) -> str:
-    """Return why the workload itself is invalid, or an empty string. Print any other error."""
+def _submit_owner(workload: Workload, cluster: ClusterReader) -> tuple[JSON | None, str]:
+    """Return the workload if it would be created, and why it is invalid, if it is. Print any other error."""
     owner = select_owner(workload)
     if owner is None:
-        return ""
+        return None, ""
     result = cluster.dry_run(_place(owner, workload, cluster))
     stderr = result.stderr.decode(errors="replace")
+    if result.returncode == 0:
+        return owner, ""
     # The API server looks for an object of the same name only after it has validated the new one.
-    if result.returncode == 0 or "(AlreadyExists)" in stderr:
-        return ""
+    # The claims of that object already count against the quotas, so they are not submitted again.
+    if "(AlreadyExists)" in stderr:
+        return None, ""
     reason = format_rejection(stderr)
     if _INVALID.search(stderr) and not is_partial(owner):
-        return reason
+        return None, reason
     console.show(printable(f"{workload.title}: only its pod is judged, as its own dry run failed: {reason}"), "yellow")
+    return None, ""
+
+
+def _submit_claims(pod: JSON, owner: JSON | None, workload: Workload, cluster: ClusterReader) -> str:
+    """Return why a claim of a StatefulSet's first pod is rejected, or an empty string. Print any other error."""
+    # Under their real names, claims that an earlier StatefulSet has left can be recognized.
+    named = {"metadata": {"name": get_mapping(pod["metadata"], "labels").get(POD_NAME_LABEL)}}
+    for template, claim in build_claims(named, owner).items():
+        placed = _place(claim, workload, cluster)
+        result = cluster.dry_run(placed)
+        stderr = result.stderr.decode(errors="replace")
+        if result.returncode == 0 or "(AlreadyExists)" in stderr:
+            continue
+        reason = format_claim_rejection(template, stderr)
+        if _INVALID.search(stderr) or EXCEEDED in stderr:
+            return reason
+        console.show(printable(f"{workload.title}: the dry run failed for {reason}"), "yellow")
     return ""
 
 
 def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
     """Print the API server's warnings, and return the class and its reason."""
-    if rejection := _submit_owner(workload, cluster):
+    owner, rejection = _submit_owner(workload, cluster)
+    pod = _place(add_revision(build_pod(workload), owner), workload, cluster)
+    if rejection := rejection or _submit_claims(pod, owner, workload, cluster):
         return "rejected", rejection
-    pod = _place(build_pod(workload), workload, cluster)
     # The lab's name for the pod, such as db-1, may be that of a StatefulSet's pod in the cluster.
     pod["metadata"]["generateName"] = f"{pod['metadata'].pop('name')}-"
     result = cluster.dry_run(pod)

@@ -4,7 +4,10 @@ import json
 from collections.abc import Sequence
 
 from lab.core.model import JSON
+from lab.manifest.numbers import convert_numerals
+from lab.manifest.owners import is_job, select_owner
 from lab.manifest.workloads import Workload, drop_nulls, get_controller, get_mapping, is_built_in
+from lab.workloads.watch.helm_hooks import find_install_hook
 
 
 def select_rollout(workload: Workload) -> JSON | None:
@@ -14,7 +17,7 @@ def select_rollout(workload: Workload) -> JSON | None:
     spec = get_mapping(workload.owner, "spec")
     fields = {key: spec.get(key) for key in ("replicas", "strategy")}
     # The round trip turns dates back into strings.
-    plain = json.loads(json.dumps(fields, default=str))
+    plain = json.loads(json.dumps(convert_numerals(fields), default=str))
     return dict(drop_nulls(plain))
 
 
@@ -49,6 +52,8 @@ def find_count_caveat(workload: Workload) -> str:
     has_other_strategy = workload.kind in ("Deployment", "DeploymentConfig") and not _is_deployment(workload)
     if has_other_strategy or not is_built_in(workload.owner):
         return "cannot tell how many pods its controller runs, or whether their surge fits"
+    if is_job(select_owner(workload)) or find_install_hook(workload):
+        return "counted only until its pods end"
     if workload.spec.get("restartPolicy") in ("Never", "OnFailure"):
         return "counted as running, but its pods free the quota when they finish"
     return ""

@@ -124,6 +124,7 @@ def fail(stderr):
     [
         (f'The Job "gpu" is invalid: {NO_POLICY}', NO_POLICY),
         (f"Error from server (NotFound): {admission.NOT_SERVED}", f"{admission.NOT_SERVED}: Job in batch/v1"),
+        ("Error from server (NotFound): 404 page not found", f"{admission.NOT_SERVED}: Job in batch/v1"),
     ],
 )
 def test_the_pod_of_a_rejected_workload_is_not_submitted(error, reason):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.stages.common import quota_trial
+from lab.stages.common import quota_usage
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.quota_records import read_quota_namespaces
 from tests.quota_helper import INVALID, QUOTA_NAMESPACE, Server, make_workload, roll, submit
@@ -57,7 +57,7 @@ def test_a_surge_is_released_before_the_next(tmp_path, stale):
 
 
 def test_a_quota_that_is_not_released_leaves_the_question_open(tmp_path, monkeypatch):
-    monkeypatch.setattr(quota_trial, "RELEASE_S", 0)
+    monkeypatch.setattr(quota_usage, "RELEASE_S", 0)
     remarks = list_rollouts(
         Server(1500, frees_after=None), [make_workload("a", 500), make_workload("b", 500)], tmp_path
     )

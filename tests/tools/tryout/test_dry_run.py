@@ -36,3 +36,32 @@ def test_only_an_invalid_workload_is_rejected(monkeypatch, capsys, error, kinds,
 
     assert submitted == kinds
     assert text in " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.parametrize(
+    ("error", "kinds", "text"),
+    [
+        ("", ["StatefulSet", "PersistentVolumeClaim", "Pod"], "BestEffort"),
+        ("exceeded quota: budget", ["StatefulSet", "PersistentVolumeClaim"], "rejected its claim data: exceeded"),
+        ("no permission", ["StatefulSet", "PersistentVolumeClaim", "Pod"], "the dry run failed for its claim data"),
+    ],
+)
+def test_the_claims_of_a_stateful_set_come_before_its_pod(monkeypatch, capsys, error, kinds, text):
+    submitted = []
+
+    def respond(obj):
+        submitted.append(obj["kind"])
+        if obj["kind"] == "PersistentVolumeClaim":
+            assert obj["metadata"]["name"] == "data-hello-0"
+            return CompletedProcess((), int(bool(error)), b"", f"Error from server (Forbidden): {error}".encode())
+        if obj["kind"] == "Pod":
+            assert obj["metadata"]["labels"]["controller-revision-hash"] == "hello-xxxxxxxxxx"
+        return CompletedProcess((), 0, json.dumps(obj | {"status": {"qosClass": "BestEffort"}}).encode(), b"")
+
+    spec = {"template": TEMPLATE, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    stateful_set = JOB | {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec}
+    monkeypatch.setattr(dry_run, "ClusterReader", lambda *args, flags: SimpleNamespace(flags=flags, dry_run=respond))
+    dry_run.dry_run(parse_workloads(json.dumps(stateful_set), "set.yaml"), [])
+
+    assert submitted == kinds
+    assert text in " ".join(capsys.readouterr().out.split())

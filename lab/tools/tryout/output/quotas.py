@@ -20,7 +20,7 @@ from lab.tools.tryout.rollouts import find_count_caveat, has_controller_among
 
 LIMITS = (
     "Quotas count the admitted replicas of the input, and one rollout of an unchanged pod at a time. "
-    "Cannot tell what autoscalers and other pods of the namespace add."
+    "Cannot tell what autoscalers and other pods and claims of the namespace add."
 )
 INCOMPLETE = "not all of its pods are counted; those that a quota rejects may take what a rollout frees"
 

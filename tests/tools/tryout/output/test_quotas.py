@@ -49,7 +49,7 @@ def test_only_stuck_rollouts_are_repeated_under_the_quota(tmp_path, capsys):
         (make_workload("x", 100, "DaemonSet"), "DaemonSet x: counted once, but it has a pod on every node"),
         (make_workload("x", 100, "DaemonSet", updateStrategy=roll(maxSurge=1)), "cannot tell whether its surge fits"),
         (make_workload("x", 100, "Rollout", "argoproj.io/v1alpha1"), "Rollout x: cannot tell how many pods"),
-        (make_workload("x", 100, "Job", "batch/v1", {"restartPolicy": "Never"}), "Job x: counted as running"),
+        (make_workload("x", 100, "Job", "batch/v1", {"restartPolicy": "Never"}), "Job x: counted only until"),
         (make_workload("x", 500, replicas=3), "Deployment x: not all of its pods are counted"),
         (make_workload("x", 2000, replicas=1), "Deployment x: not all of its pods are counted"),
     ],
