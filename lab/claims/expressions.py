@@ -219,7 +219,7 @@ class _ViewRecord:
         if isinstance(value, PartialText):
             return HiddenText.from_text(label, value)
         if isinstance(value, PartialList):
-            return HiddenList(value.unknown.explain(label), value)
+            return HiddenList(label, value)
         if isinstance(value, (Mapping, list, tuple)):
             return _ViewRecord(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):

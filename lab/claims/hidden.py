@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NoReturn
 
 from lab.core.model import Missing
-from lab.core.partial_text import Part, UnknownPart, build_text, get_parts
+from lab.core.partial_text import Part, PartialList, UnknownPart, build_text, get_parts
 
 _VALUE_CHARACTERS = re.compile(r"[\d\s.+\-abefgiklmnoprstuwx]*", re.IGNORECASE)
 """The characters of numbers, units, booleans, ``max`` and ``Unknown``."""
@@ -63,10 +63,11 @@ class Length(Hidden):
 
 
 class HiddenList(Hidden):
-    """A list that has the ``known`` names, and possibly others."""
+    """The list ``name``, which has the ``known`` names, and possibly others."""
 
-    def __init__(self, reason: str, known: Sequence[str]) -> None:
-        super().__init__(reason)
+    def __init__(self, name: str, known: PartialList) -> None:
+        super().__init__(known.unknown.explain(name))
+        self.name = name
         self.known = known
 
     def __repr__(self) -> str:
@@ -77,12 +78,19 @@ class HiddenList(Hidden):
         return Length(self.reason, len(self.known))
 
     def contains(self, item: object) -> Truth:
-        """Return whether it has a name. The answer is never False."""
-        return item in self.known or Undecided(self.reason)
+        """Return whether it has a name. The answer is False only for a name that is not in doubt."""
+        if item in self.known:
+            return True
+        doubts = self.known.doubts
+        if doubts is None or not isinstance(item, str):
+            return Undecided(self.reason)
+        return item in doubts and Undecided(doubts[item].explain(self.name))
 
     def equals(self, other: Sequence[object]) -> Truth:
         """Compare it with a complete list. The answer is never True."""
-        return all(name in other for name in self.known) and Undecided(self.reason)
+        has_known = all(name in other for name in self.known)
+        may_have_others = all(self.contains(name) is not False for name in other)
+        return has_known and may_have_others and Undecided(self.reason)
 
 
 class HiddenText(Hidden):

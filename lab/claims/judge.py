@@ -11,6 +11,7 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
+from lab.claims.reads import find_unknown_choices
 from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
@@ -65,12 +66,15 @@ def judge(
     other_views = [stage.view(other) for other in disturbance.alternatives] if disturbance else []
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
+    shape = stage.record.describe({})
     judgements = []
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
             continue
         if claim.id in later:
             judgements.append(language.judge(claim, cell, None, LATER))
+        elif errors := find_unknown_choices(claim, shape):
+            judgements.append(language.judge(claim, cell, None, _join_reasons(errors)))
         else:
             judgement = language.judge(claim, cell, view, cause)
             if disturbance:

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from typing import TypeGuard
 
 from lab.claims.language import Claim, list_expressions
-from lab.stages.common.declarations import Each, Shape
+from lab.claims.reads import find_unknown_choices
+from lab.stages.common.declarations import Choices, Each, Shape
 
 Variables = Mapping[str, Shape]
 
@@ -17,6 +18,7 @@ def find_unknown_names(claim: Claim, shape: Variables) -> list[str]:
     errors: list[str] = []
     for expression in list_expressions(claim):
         _resolve(expression, {**shape, "minor": None, "version": None}, errors)
+    errors += find_unknown_choices(claim, shape)
     return list(dict.fromkeys(errors))
 
 
@@ -74,6 +76,10 @@ def _select(node: ast.Attribute | ast.Subscript, shape: Shape, errors: list[str]
             errors.append(f"unknown {shape.kind} {key}; available: {available}")
         is_slice = isinstance(node, ast.Subscript) and isinstance(node.slice, ast.Slice)
         return shape if is_slice else shape.item
+    if isinstance(shape, Choices):
+        if isinstance(node, ast.Attribute):
+            errors.append(f"{ast.unparse(node.value)} has no {key}; write {key!r} in {ast.unparse(node.value)}")
+        return None
     if shape is None or key is None:
         return None
     if key not in shape:

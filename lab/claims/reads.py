@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from lab.claims.language import Claim, list_expressions
-from lab.stages.common.declarations import Each, RecordShape, Shape
+from lab.stages.common.declarations import Choices, Each, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""
@@ -55,16 +55,28 @@ class _List:
     items: _Options
 
 
-_Options: TypeAlias = "list[_Part | _List | str | None]"
-"""What an expression may evaluate to. A string is a constant, and None is anything that holds no further values."""
+_Options: TypeAlias = "list[_Part | _List | Choices | str | None]"
+"""What an expression may evaluate to. A string is a constant, and None is anything that holds no further values.
+
+Choices stand for both such a list and its items.
+"""
 
 
 def list_reads(claim: Claim, shape: Mapping[str, Shape]) -> list[Read]:
     """Return the values that a claim may read. Using a whole record reads its listed values."""
+    return list(dict.fromkeys(_search(claim, shape).reads))
+
+
+def find_unknown_choices(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
+    """Describe every text that a claim compares with fixed words, and that is none of them."""
+    return list(dict.fromkeys(_search(claim, shape).errors))
+
+
+def _search(claim: Claim, shape: Mapping[str, Shape]) -> _Finder:
     finder = _Finder(_Part(shape, Read()))
     for expression in list_expressions(claim):
         finder.read_all(finder.resolve(expression, {}))
-    return list(dict.fromkeys(finder.reads))
+    return finder
 
 
 def list_words(claim: Claim) -> set[str]:
@@ -81,6 +93,7 @@ def list_words(claim: Claim) -> set[str]:
 class _Finder:
     def __init__(self, view: _Part) -> None:
         self.reads: list[Read] = []
+        self.errors: list[str] = []
         self._view = view
 
     def resolve(self, node: ast.AST, variables: Mapping[str, _Options]) -> _Options:
@@ -110,14 +123,29 @@ class _Finder:
                 return self.resolve(node.body, variables) + self.resolve(node.orelse, variables)
             case ast.Call(func=ast.Name(id="len" | "list" | "sorted" | "min" | "max" as function)):
                 items = self._iterate_arguments(node, variables)
-                return [_List(items)] if function in ("list", "sorted") else [None]
+                return [_List(items)] if function in ("list", "sorted") else [None, *_list_words(items)]
             case ast.Compare(ops=[ast.In() | ast.NotIn()]):
                 self._resolve_membership(node, variables)
                 return [None]
         children = node.args if isinstance(node, ast.Call) else ast.iter_child_nodes(node)
+        operands: _Options = []
         for child in children:
-            self.read_all(self.resolve(child, variables))
-        return [None]
+            options = self.resolve(child, variables)
+            self.read_all(options)
+            operands += options
+        if isinstance(node, ast.Compare | ast.Call):
+            self._check_choices(operands)
+        is_joined = isinstance(node, ast.BinOp | ast.BoolOp)
+        return [None, *_list_joined(operands)] if is_joined else [None]
+
+    def _check_choices(self, operands: _Options) -> None:
+        words = _list_words(operands)
+        texts = [word for word in words if isinstance(word, str)]
+        for choices in words:
+            if isinstance(choices, Choices):
+                available = ", ".join(map(repr, choices.names))
+                unknown = [text for text in texts if text not in choices.names]
+                self.errors += [f"unknown {choices.kind} {text!r}; available: {available}" for text in unknown]
 
     def read_all(self, options: _Options) -> None:
         """Record everything that comparing these would read."""
@@ -151,7 +179,9 @@ class _Finder:
     def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
         keys = self.resolve(node.left, variables)
         self.read_all(keys)
-        for option in self.resolve(node.comparators[0], variables):
+        containers = self.resolve(node.comparators[0], variables)
+        self._check_choices(keys + containers)
+        for option in containers:
             if isinstance(option, _Part) and not _is_list(option):
                 self._select([option], keys)
             else:
@@ -162,6 +192,8 @@ class _Finder:
         for option in options:
             if isinstance(option, _List) or (isinstance(option, _Part) and _is_list(option)):
                 items += self._select([option], [None])
+            elif isinstance(option, Choices):
+                items.append(option)
             else:
                 # A mapping gives its keys, but only if none of its listed values is missing.
                 self._select([option], [None])
@@ -178,15 +210,15 @@ class _Finder:
                     name = key if isinstance(key, str) else None
                     selected += self._select_key(option, name)
             else:
-                selected.append(None)
+                selected.append(option if isinstance(option, Choices) else None)
         return selected
 
     def _select_key(self, part: _Part, key: str | None) -> _Options:
         shape = part.shape
         if isinstance(shape, Each):
             place = part.place.enter(shape.kind, key)
-            if shape.item is None:
-                return [None]
+            if shape.item is None or isinstance(shape.item, Choices):
+                return [shape.item]
             return [_Part(shape.item, place)]
         selected: _Options = []
         names = _list_names(shape) if key is None else [key]
@@ -196,8 +228,26 @@ class _Finder:
                 selected.append(_Part(child, part.place))
             else:
                 self.reads.append(replace(part.place, name=name))
-                selected.append(None)
+                selected.append(child if isinstance(child, Choices) else None)
         return selected
+
+
+def _list_words(options: _Options) -> _Options:
+    """Return the constants and the choices, also those in lists."""
+    words: _Options = []
+    for option in options:
+        if isinstance(option, _List):
+            words += _list_words(option.items)
+        elif isinstance(option, str | Choices):
+            words.append(option)
+    return words
+
+
+def _list_joined(operands: _Options) -> _Options:
+    """Return the words of lists that ``+`` or ``or`` combines. The sum of two texts is another text."""
+    lists: _Options = [operand for operand in operands if isinstance(operand, _List | Choices)]
+    words = _list_words(lists)
+    return [_List(words)] if words else []
 
 
 def _is_list(part: _Part) -> bool:

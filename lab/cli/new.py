@@ -32,11 +32,20 @@ predict: steps.grow.pods.resized.containers.main.cpu_max == '100000 100000' and 
 falsify: steps.grow.pods.resized.containers.main.cpu_max != '100000 100000' or steps.grow.pods.resized.restarts > 0
 ```
 
+```yaml
+id: stays-ready
+stage: steps
+title: The pod stays ready while it is resized
+when: minor >= 33
+predict: "'no longer ready' not in steps.grow.pods.resized.events"
+falsify: "'no longer ready' in steps.grow.pods.resized.events"
+```
+
 <!-- The heading of this file is the title of the reports. The optional `headline` is their answer, if the claim holds.
 
 With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
 .containers['app'].cpu_max and .oom_score_adj. `lab why` computes them.
-The second claim is about the steps in manifests/cases.toml. If you need no steps, delete both.
+The last two claims are about the steps in manifests/cases.toml. If you need no steps, delete them and that file.
 See docs/reference/experiments.md and docs/reference/steps.md for other names. -->
 """
 NEW_ATTRIBUTES = """\
@@ -81,7 +90,7 @@ NEW_FILES = {
 
 
 def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one without an experiment.")]) -> None:
-    """Create an experiment with a pod, two steps and a claim about each, ready to run."""
+    """Create an experiment with a pod, two steps and three claims, ready to run."""
     for path in (folder / "CLAIM.md", folder / "manifests"):
         if os.path.lexists(path):
             raise UsageError(f"{path} already exists: name a new folder")
@@ -95,6 +104,6 @@ def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one withou
                 file.write(text)
         except FileExistsError:
             console.show_line(f"{folder / name} already exists and was not changed. Add these lines to it:\n{text}")
-    console.show(f"Created two claims in {folder}/CLAIM.md, and a pod and two steps in {folder}/manifests/.")
+    console.show(f"Created three claims in {folder}/CLAIM.md, and a pod and two steps in {folder}/manifests/.")
     command = shlex.join(["lab", "run", str(folder), "--quick", "--versions", "1.36,1.37"])
     console.show(f"Try it: {command}. Commit CLAIM.md before a full run.")

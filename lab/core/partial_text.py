@@ -47,11 +47,22 @@ class PartialText(str):
 
 
 class PartialList(list[str]):
-    """Names of which the lab may have missed some, at any position, because of ``unknown``."""
+    """Names of which the lab may have missed some, at any position, because of ``unknown``.
 
-    def __init__(self, names: Iterable[str], unknown: UnknownPart) -> None:
+    With ``doubts``, it may have missed only those names, each for its own reason.
+    """
+
+    def __init__(
+        self, names: Iterable[str], unknown: UnknownPart, doubts: Mapping[str, UnknownPart] | None = None
+    ) -> None:
         super().__init__(names)
         self.unknown = unknown
+        self.doubts = doubts
+
+    @classmethod
+    def from_doubts(cls, names: Iterable[str], doubts: Mapping[str, UnknownPart]) -> PartialList:
+        """Return a list that may lack only these names."""
+        return cls(names, next(iter(doubts.values())), doubts)
 
 
 def build_text(stored: str, parts: Iterable[Part]) -> str:

@@ -34,11 +34,11 @@ def _name(owner: str, *names: str) -> frozenset[str]:
     return frozenset(f"{owner}.{name}" for name in names)
 
 
-RESTARTS = _name("pod", "restarts") | _name("container", "restarts")
-EXIT = _name("container", "ended", "reason", "exit_code", "run_s", "previous_log")
+RESTARTS = _name("pod", "restarts", "events") | _name("container", "restarts")
+EXIT = _name("container", "ended", "reason", "exit_code", "run_s", "previous_log") | _name("pod", "events")
 SHUTDOWN_VALUES = _name("pod", "shutdown_s")
-PHASE = _name("pod", "phase", "reason", "message")
-READINESS = _name("pod", "ready") | _name("container", "ready") | _name("step", "became_ready")
+PHASE = _name("pod", "phase", "reason", "message", "events")
+READINESS = _name("pod", "ready", "events") | _name("container", "ready") | _name("step", "became_ready")
 STARTED = _name("container", "started")
 LOG_VALUES = _name("container", "log", "log_tail", "previous_log")
 COMMAND_VALUES = _name("step", "exit_code", "output", "error_output")

@@ -44,8 +44,8 @@ from lab.observe.inside import Sourced
 
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
-Shape: TypeAlias = "Mapping[str, Shape] | Each | None"
-"""A record, a collection, or a value whose content is not checked."""
+Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | None"
+"""A record, a collection, a list of fixed words, or a value whose content is not checked."""
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that an experiment gives to each kind of thing, such as its pods."""
 NONE = "none"
@@ -59,6 +59,14 @@ class Each:
     item: Shape
     kind: str = ""
     names: Sequence[str] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Choices:
+    """A list whose items are among the ``names`` of some ``kind``. A claim may compare them with no other text."""
+
+    kind: str
+    names: Sequence[str]
 
 
 class RecordShape(dict[str, "Shape"]):

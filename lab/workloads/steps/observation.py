@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
-from lab.core.partial_text import TextReader
+from lab.core.partial_text import TextReader, UnknownPart
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
@@ -17,12 +17,19 @@ from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
-from lab.observe.starvation import Starvation, Waits
+from lab.observe.starvation import Starvation, Waits, to_unknown_part
 from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 from lab.workloads.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workloads.steps.containers import Ending, StepContainer, read_containers
+from lab.workloads.steps.pod_events import (
+    EventTracker,
+    PodEvents,
+    find_limited_pods,
+    find_step_doubts,
+    read_pod_events,
+)
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
@@ -55,11 +62,12 @@ class PodSnapshot:
     message: str
     """That of its status, with its gaps."""
     containers: Mapping[str, StepContainer]
+    events: PodEvents
 
     @property
     def container_starvation(self) -> Starvation | None:
         """The evidence that the node may have decided the state of one of its containers."""
-        return next((container.starvation for container in self.containers.values() if container.starvation), None)
+        return _find_container_starvation(self.containers)
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -89,11 +97,23 @@ class PodSnapshot:
         return self.listed.source("status", field)
 
 
+def _find_container_starvation(containers: Mapping[str, StepContainer]) -> Starvation | None:
+    return next((container.starvation for container in containers.values() if container.starvation), None)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GonePod:
+    """A pod that no longer exists after a step."""
+
+    ending: Ending
+    events: PodEvents
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Snapshot:
     """The state after step ``number``, and the events since the previous one. What was not collected is None.
 
-    ``ranking`` is the kubelet's first eviction ranking. ``endings`` also covers the pods that no longer exist.
+    ``ranking`` is the kubelet's first eviction ranking.
     """
 
     number: int
@@ -104,7 +124,7 @@ class Snapshot:
     ranking: tuple[str, ...] | None
     ranking_source: str
     pods: Mapping[str, PodSnapshot]
-    endings: Mapping[str, Ending]
+    gone_pods: Mapping[str, GonePod]
     binaries: tuple[str, ...]
     time_s: float = 0.0
     """When it was taken, on the node's clock."""
@@ -114,6 +134,11 @@ class Snapshot:
     def select(self, kind: Kind) -> list[Event]:
         """Return the events of one kind."""
         return [event for event in self.events if event.kind is kind]
+
+    def find_starved_pods(self) -> dict[str, UnknownPart]:
+        """Return the pods whose state a starved node may have decided, each with the reason."""
+        doubts = {name: to_unknown_part(pod.container_starvation) for name, pod in self.pods.items()}
+        return {name: doubt for name, doubt in doubts.items() if doubt}
 
     def locate_first(self, kind: Kind) -> str:
         """Return the source of the first event of one kind, or an empty string."""
@@ -181,13 +206,16 @@ def parse(raw: Raw) -> StepResults:
     steps = {}
     timeline = Timeline()
     changes = ChangeReader()
+    tracker = EventTracker()
     waits = Waits.from_raw(raw)
     for number, step in enumerate(plan["steps"], start=1):
         step_files = _select_step_files(raw, number)
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
         files = lasting | step_files
         # The kernel log is the last file of a snapshot.
-        snapshot = _parse_snapshot(files, number, timeline, changes, waits) if "kernel.log" in step_files else None
+        snapshot = None
+        if "kernel.log" in step_files:
+            snapshot = _parse_snapshot(files, number, timeline, changes, tracker, waits)
         steps[str(step["name"])] = _parse_step(step, number, step_files, files, snapshot, waits)
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)
@@ -254,7 +282,9 @@ def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
     )
 
 
-def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: ChangeReader, waits: Waits) -> Snapshot:
+def _parse_snapshot(
+    files: Raw, number: int, timeline: Timeline, changes: ChangeReader, tracker: EventTracker, waits: Waits
+) -> Snapshot:
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
 
@@ -279,6 +309,19 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: Change
     endings = _find_endings(listed, timeline, logs, waits)
     time_s = _read_time_s(files)
     counts_unstarted = OldRule.UNSTARTED_RESTARTS in files
+    adjusted = tracker.adjust(events, statuses or (), list(listed.values()))
+    doubts = find_step_doubts(files, is_watched=statuses is not None, has_gap=has_gap)
+    limited = find_limited_pods(files)
+
+    def select_events(name: str, late: Starvation | None = None) -> PodEvents:
+        own = [event for event in adjusted if event.pod == name]
+        source = f"{number}-{'pods.json' if statuses is None else CHANGES_FILE}:1"
+        return read_pod_events(own, doubts, waits, late=late, is_limited=name in limited, source=source)
+
+    gone_pods = {}
+    for name, ending in endings.items():
+        if name not in listed:
+            gone_pods[name] = GonePod(ending=ending, events=select_events(name))
     pods = {}
     for name, pod in listed.items():
         containers = read_containers(
@@ -290,6 +333,7 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: Change
             ending=endings[name],
             message=reader.read_message(pod.status.message),
             containers=containers,
+            events=select_events(name, _find_container_starvation(containers)),
         )
     ranking = None
     ranking_source = ""
@@ -304,7 +348,7 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: Change
         ranking=ranking,
         ranking_source=ranking_source,
         pods=pods,
-        endings=endings,
+        gone_pods=gone_pods,
         binaries=_describe_binaries(files),
         time_s=time_s,
         has_gap=has_gap,

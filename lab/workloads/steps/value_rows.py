@@ -16,7 +16,7 @@ from lab.workloads.steps.values import RECORD
 KERNEL_SETTINGS = frozenset({*map(name_file, FILES), "oom_score_adj"})
 IN_OTHER_TABLES = frozenset({
     "answer", "cgroup_class", "status_class", "phase", "reason", "ready", "resize", "restarts",
-    "evicted", "killed", "killed_containers", "preempted", "rejected", "output", "error_output",
+    "evicted", "killed", "killed_containers", "preempted", "rejected", "output", "error_output", "events",
 })  # fmt: skip
 IN_STATE_TABLE = frozenset(f"pod {file}" for file in (WEIGHT, CPU_MAX, MEMORY_MAX))
 NODE_LABEL = "(node)"

@@ -18,6 +18,7 @@ from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
     Alias,
+    Choices,
     Collection,
     Each,
     Field,
@@ -32,7 +33,17 @@ from lab.stages.common.declarations import (
     locate_pod,
 )
 from lab.workloads.steps.containers import Ending, StepContainer, read_gone_containers
-from lab.workloads.steps.observation import CommandResult, NodeStatus, PodSnapshot, Snapshot, StepResult, StepResults
+from lab.workloads.steps.hangs import check_hangs, view_hangs
+from lab.workloads.steps.observation import (
+    CommandResult,
+    GonePod,
+    NodeStatus,
+    PodSnapshot,
+    Snapshot,
+    StepResult,
+    StepResults,
+)
+from lab.workloads.steps.pod_events import NAMES, PodEvents
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had a gap", "measure again")
@@ -51,14 +62,6 @@ def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
     return to_unknown_part(pod.container_starvation)
 
 
-def _check_any_starvation(state: Snapshot) -> UnknownPart | None:
-    return next(filter(None, map(_check_starvation, state.pods.values())), None)
-
-
-def _check_hang_starvation(step: StepResult) -> UnknownPart | None:
-    return _check_any_starvation(step.state) if step.hangs and step.state else None
-
-
 def _locate_hangs(step: StepResult) -> str:
     return step.locate("hangs.txt")
 
@@ -72,22 +75,27 @@ class Eviction:
 
 
 def _view_newly_ready(state: Snapshot) -> list[str]:
-    names = dict.fromkeys(_list_pods(state, Kind.READY))
-    return PartialList(names, WATCH_GAP) if state.has_gap else list(names)
+    starved = state.find_starved_pods()
+    names = [name for name in dict.fromkeys(_list_pods(state, Kind.READY)) if name not in starved]
+    if state.has_gap:
+        return PartialList(names, WATCH_GAP)
+    return PartialList.from_doubts(names, starved) if starved else names
 
 
 def _list_newly_ready(state: Snapshot) -> list[str] | None:
+    """A report cannot mark a list that lacks a starved pod."""
     names = _view_newly_ready(state)
-    return None if state.has_gap and not names else names
+    is_missing = state.find_starved_pods() or (state.has_gap and not names)
+    return None if is_missing else names
+
+
+def _read_hangs(step: StepResult) -> str | None:
+    return step.hangs if view_hangs(step) is step.hangs else None
 
 
 def _select_containers(pod: PodSnapshot) -> dict[str, MeasuredContainer]:
     measured = pod_values.select_containers(pod.observed)
     return {name: MeasuredContainer(record, measured[name]) for name, record in pod.containers.items()}
-
-
-def _select_gone_pods(state: Snapshot) -> dict[str, Ending]:
-    return {name: ending for name, ending in state.endings.items() if name not in state.pods}
 
 
 def _select_evictions(state: Snapshot) -> dict[int, Eviction]:
@@ -178,6 +186,20 @@ SHUTDOWN_TIME = Record[Ending](
     ]
 )
 
+EVENTS = Record[PodEvents](
+    [
+        # The order within a second, and whether a probe fails before a program is up, differ between runs.
+        Field(
+            "events",
+            PodEvents.read,
+            lambda events: events.source,
+            view=PodEvents.view,
+            rule=NOT_COMPARED,
+            shape=lambda keys: Choices("kind of event", tuple(NAMES.values())),
+        )
+    ]
+)
+
 NEWEST_LOG = Record[Instance](
     [
         Field("log", Instance.read_values, table_order=4, view=_view_log),
@@ -260,17 +282,19 @@ POD = Record[PodSnapshot](
             lambda pod: pod.locate("conditions"),
             why_unknown=_check_starvation,
         ),
+        Include(EVENTS, lambda pod: pod.events),
         Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
     ],
     locate=locate_pod,
 )
 
 GONE_CONTAINER = Record[StepContainer]([EXIT], extras=[CONTAINER_LOGS], locate=CONTAINER_TITLE)
-GONE_POD = Record[Ending](
+GONE_POD = Record[GonePod](
     [
-        Include(SHUTDOWN_TIME, lambda ending: ending),
-        Collection("containers", GONE_CONTAINER, read_gone_containers, "container"),
+        Include(SHUTDOWN_TIME, lambda pod: pod.ending),
+        Collection("containers", GONE_CONTAINER, lambda pod: read_gone_containers(pod.ending), "container"),
     ],
+    extras=[Include(EVENTS, lambda pod: pod.events)],
     locate=locate_pod,
 )
 
@@ -317,7 +341,7 @@ STATE = Record[Snapshot](
             POD,
             lambda state: state.pods,
             "pod",
-            unlisted=Collection("pods", GONE_POD, _select_gone_pods),
+            unlisted=Collection("pods", GONE_POD, lambda state: state.gone_pods),
         ),
         Field("programs", lambda state: state.binaries, rule=NOT_COMPARED),
         Collection("", EVICTION, _select_evictions),
@@ -336,7 +360,6 @@ STATE = Record[Snapshot](
             lambda state: state.locate_first(Kind.READY) or f"{state.number}-pods.json:1",
             view=_view_newly_ready,
             rule=NOT_COMPARED,
-            why_unknown=_check_any_starvation,
         ),
     ],
 )
@@ -356,13 +379,13 @@ STEP = Record[StepResult](
         # These texts contain times and UIDs, so the diff compares only whether there is one.
         Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
         Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
-        Field("hangs", lambda step: step.hangs, _locate_hangs, rule=NOT_COMPARED, why_unknown=_check_hang_starvation),
+        Field("hangs", _read_hangs, _locate_hangs, rule=NOT_COMPARED, view=view_hangs),
         Field(
             "",
             lambda step: bool(step.hangs),
             _locate_hangs,
             quantity="has stuck pods",
-            why_unknown=_check_hang_starvation,
+            why_unknown=check_hangs,
         ),
         Include(STATE, lambda step: step.state),
     ],
