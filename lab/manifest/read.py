@@ -14,6 +14,7 @@ from typing import Any
 import yaml
 
 from lab.core.texts import printable
+from lab.manifest.descriptions import explain_description
 from lab.manifest.json_values import read_json, replace_lone_surrogates
 from lab.manifest.yaml_values import Element, Position, get_item_kind, read_positions, read_values
 
@@ -30,8 +31,6 @@ _BRACES = re.compile(r"\$(?:\{\{[^{}\n]*\}\}|\{[^{}\n]*\})")
 _AS_TEXT = str.maketrans({"{": "(", "}": ")", '"': None, "'": None})
 _DIRECTIVE = re.compile(r"%\{[^{}\n]*\}")
 _TABLE = re.compile(r"(?:NAMESPACE +)?NAME +[A-Z]{3}")
-_DESCRIPTION = re.compile(r"(?:.*kubectl .*\n)?\s*Name: +(?P<name>\S+)\s*\n\s*Namespace: +(?P<namespace>\S+)")
-"""The start of the output of `kubectl describe`, possibly after its command line."""
 _HINTS = {
     r"^ *\t": "the line is indented with a tab; YAML allows only spaces",
     "\u00a0": "a no-break space, as copied from a web page: type a space",
@@ -309,9 +308,7 @@ def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entr
 
 def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Problem | _Entry]:
     """Parse YAML, skipping the list items that the JSON parser has already ``yielded``."""
-    if described := _DESCRIPTION.match(document.text):
-        command = f"kubectl get pod {described['name']} -n {described['namespace']} -o yaml"
-        cause = f"this is the output of `kubectl describe`, not a manifest: for a pod, use `{command}`"
+    if cause := explain_description(document.text):
         yield Problem(file, document.first, cause, document)
         return
     read_entries = _read_typed_values if document.strict else read_values
