@@ -114,7 +114,7 @@ def warn(tmp_path):
 def test_a_row_has_to_say_what_it_decides():
     with pytest.raises(TypeError, match="decides"):
         Substitution(id="new", name="new", reason="none")
-    assert ROWS.keys() - EXAMPLES.keys() == {"running state", "missing image", "image pull"}
+    assert ROWS.keys() - EXAMPLES.keys() == {"running state", "missing image", "image pull", "args as command"}
     assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys()
 
 

@@ -9,6 +9,7 @@ from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.images import list_sources
 from lab.experiment.secrets import validate_values
+from lab.experiment.substitution.edited import IMAGE
 from lab.experiment.substitution.needs import find_hosts
 from lab.images.reference import Reference
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS
@@ -40,6 +41,49 @@ def test_the_command_is_kept_and_its_dependencies_are_reported(tmp_path):
     assert "hostNetwork" not in spec
     reported = [names for row, names in result.changes.items() if not row.routine]
     assert reported == [["data"], ["ConfigMap absent"], ["postgres"]]
+
+
+def substitute_container(tmp_path, **fields):
+    container = {"name": "app", "image": IMAGE, **fields}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": [container]}}
+    return container, build(tmp_path, json.dumps(pod)).substitute("web-1")
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"args": ["httpd", "-f"]},
+        {"args": ["sleep", "5"]},
+        {"args": ["sh", "-c", "exit 1"], "command": []},
+        {"args": ["$(PROGRAM)"], "env": [{"name": "PROGRAM", "value": "top"}]},
+    ],
+)
+def test_args_alone_are_the_command_of_the_labs_image(tmp_path, fields):
+    written, result = substitute_container(tmp_path, **fields)
+    (container,) = result.pod["spec"]["containers"]
+    assert container["command"] == fields["args"]
+    assert "args" not in container
+    assert result.original["spec"]["containers"] == [written]
+    assert result.effects["busybox-args"].containers == ("app",)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {},
+        {"args": []},
+        {"args": ["3600"]},
+        {"args": ["1h", "0.5"]},
+        {"args": ["infinity"]},
+        {"args": ["$(TIME)s"], "env": [{"name": "TIME", "value": "30"}]},
+        {"args": ["-f"], "command": ["httpd"]},
+        {"args": ["httpd", "-f"], "image": "busybox:1"},
+    ],
+)
+def test_other_containers_keep_their_args_and_so_their_stamp(tmp_path, fields):
+    written, result = substitute_container(tmp_path, **fields)
+    assert result.pod["spec"]["containers"] == [written | {"imagePullPolicy": "Never"}]
+    assert "busybox-args" not in result.effects
 
 
 def test_secrets_belong_to_their_namespace(tmp_path):

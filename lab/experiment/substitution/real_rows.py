@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 
 from lab.core.model import JSON
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substitution
+from lab.experiment.substitution.edited import IMAGE
 from lab.experiment.substitution.needs import find_hosts, find_references
 from lab.manifest.controllers import starts_empty
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
+
+_VARIABLE = re.compile(r"\$\(([^()]+)\)")
+_DURATION = re.compile(r"\+?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?[smhd]?|inf(inity)?", re.IGNORECASE)
 
 
 def _edit_pull_policy(draft: Draft) -> None:
@@ -18,6 +23,20 @@ def _edit_pull_policy(draft: Draft) -> None:
     for volume in draft.spec.get("volumes", ()):
         if "image" in volume:
             volume["image"]["pullPolicy"] = "Never"
+
+
+def _edit_args(draft: Draft) -> None:
+    """The entry point of the lab's image is sleep, while the public busybox image has none."""
+    for container in draft.containers:
+        if container.get("image") == IMAGE and not container.get("command") and not _has_only_durations(container):
+            container["command"] = container.pop("args")
+
+
+def _has_only_durations(container: JSON) -> bool:
+    """Return whether sleep accepts all ``args``. A variable without a literal value counts as a number."""
+    values = {item.get("name"): str(item["value"]) for item in list_mappings(container, "env") if "value" in item}
+    args = [_VARIABLE.sub(lambda match: values.get(match[1], "0"), arg) for arg in container.get("args", ())]
+    return all(map(_DURATION.fullmatch, args))
 
 
 def _list_api_account(draft: Draft) -> list[str]:
@@ -140,6 +159,16 @@ API_ACCESS = Substitution(
     real_images=True,
 )
 
+BUSYBOX_ARGS = Substitution(
+    id="busybox-args",
+    name="args as command",
+    reason=f"{IMAGE} runs args without a command, as the public busybox image does",
+    decides=decisions.NOTHING,
+    edits=("container.command", "container.args"),
+    edit=_edit_args,
+    real_images=True,
+)
+
 REAL_ROWS = (
     Substitution(
         id="image-pull",
@@ -152,6 +181,7 @@ REAL_ROWS = (
         routine=True,
         real_images=True,
     ),
+    BUSYBOX_ARGS,
     API_ACCESS,
     *NEEDS,
 )

@@ -14,7 +14,7 @@ from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
 from lab.experiment.substitution.edited import IMAGE, SubstitutionEffect
-from lab.experiment.substitution.real_rows import API_ACCESS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
+from lab.experiment.substitution.real_rows import API_ACCESS, BUSYBOX_ARGS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
@@ -391,7 +391,7 @@ HANDLER = Substitution(
     decides=decisions.HANDLER_DECISION,
 )
 ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES)}
-_RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row is not API_ACCESS))
+_RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row not in (API_ACCESS, BUSYBOX_ARGS)))
 
 
 def list_applied(effects: Mapping[str, SubstitutionEffect]) -> list[tuple[Substitution, SubstitutionEffect]]:
