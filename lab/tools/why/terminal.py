@@ -28,7 +28,7 @@ from lab.tools.why.diagnosis import Diagnosis
 from lab.tools.why.explanation import Explanation, VersionAnswer, format_versions
 from lab.tools.why.incidents import SERIOUS
 from lab.tools.why.inventory import PodRecord
-from lab.tools.why.tree import build_rows, format_value
+from lab.tools.why.tree import build_rows, contradicts, format_value
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
@@ -227,32 +227,26 @@ def show_tree(
     *,
     note: Callable[[Key], str] | None = None,
     expected: Sequence[PodTree | None] = (),
-) -> tuple[int, int]:
-    """Print a pod's cgroups, one column per version. Return the counts of differing rows and unexpected values."""
+) -> None:
+    """Print a pod's cgroups, one column per version. Mark the values that differ, or that were not ``expected``."""
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
     table.add_column(no_wrap=True)
     for column in columns:
         table.add_column(column, overflow="fold")
     table.add_column("" if note is None else "how it is computed", overflow="fold")
     computed_trees = expected or [None] * len(trees)
-    differing = 0
-    unexpected = 0
     for row in build_rows(trees):
         if row.key is None:
             table.add_row(Text(printable(row.text)))
             continue
         values = [tree.value(row.key) for tree in trees]
         differs = len(set(values)) > 1
-        if differs:
-            differing += 1
         cells = []
-        for value, computed_tree in zip(values, computed_trees, strict=True):
-            text = printable(format_value(row.key, value))
+        for tree, computed in zip(trees, computed_trees, strict=True):
+            text = printable(format_value(row.key, tree.value(row.key)))
             cell = Text(text, "yellow" if differs else "")
-            computed = None if computed_tree is None else computed_tree.value(row.key)
-            if computed is not None and value is not None and computed != value:
-                unexpected += 1
-                cell.append(f" (`lab why`: {format_value(row.key, computed)})", "red")
+            if computed and contradicts(computed, tree, row.key):
+                cell.append(f" (`lab why`: {format_value(row.key, computed.value(row.key))})", "red")
             cells.append(cell)
         if note is None:
             remark = Text("≠" if differs else "", "yellow")
@@ -260,7 +254,6 @@ def show_tree(
             remark = Text(note(row.key), "dim")
         table.add_row(Text(printable(row.text)), *cells, remark)
     console.output().print(table)
-    return differing, unexpected
 
 
 def show_caveats(workload: Workload) -> None:

@@ -74,6 +74,18 @@ def build_rows(trees: Sequence[PodTree]) -> Iterator[TreeLine]:
             yield TreeLine(f"      {trunk}   {file}", (branch.name, file))
 
 
+def list_keys(trees: Sequence[PodTree]) -> list[Key]:
+    """Return the keys of the values that are shown."""
+    return [row.key for row in build_rows(trees) if row.key] if trees else []
+
+
+def contradicts(computed: PodTree | None, observed: PodTree, key: Key) -> bool:
+    """Return whether both trees have a value, and not the same one."""
+    if computed is None:
+        return False
+    return len({computed.value(key), observed.value(key)} - {None}) > 1
+
+
 def format_value(key: Key, value: int | str | None) -> str:
     """Format a value with its unit: ``max`` means unlimited and ``-`` unreadable."""
     if value is None:

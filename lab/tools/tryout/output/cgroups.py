@@ -4,36 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from lab.core.formatting import MIB, format_gib
+from lab.core.formatting import MIB, count, format_gib, group_pairs
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
-from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
-from lab.rules.defaults import read_pod
-from lab.rules.downward_api import find_node_sized_variables
-from lab.rules.expected import PodTree
-from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import read_admissions
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing
-from lab.stages.kernel import read_failures
 from lab.terminal import console
-from lab.tools.tryout.output import quotas, substitutions
-from lab.tools.why import tree
-from lab.tools.why.computing import explain
-from lab.tools.why.terminal import show_caveats, show_tree
+from lab.tools.tryout.output import comparison, quotas, substitutions
+from lab.tools.tryout.output.comparison import Comparison
+from lab.tools.tryout.output.measured import MeasuredPod, read_pods
+from lab.tools.tryout.output.table import Line
+from lab.tools.why.terminal import show_tree
+
+HANDFUL = 5
+"""With more pods than this, those that are the same on all versions are only counted."""
 
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print the readings, which are grouped by stage. Return an exit code."""
     runs = readings["kernel"]
-    codes = []
-    for workload in workloads:
-        title = titles[make_pod_name(workload)]
-        codes.append(_show_pod(workload, title, runs))
+    pods = read_pods(workloads, titles, runs)
+    show_pods(pods, [run.cell.version for run in runs])
+    codes = [EXIT_UNKNOWN if pod.has_failed_to_start else EXIT_OK for pod in pods]
     quotas.show(workloads, runs)
     if "cpu" in readings:
         console.show("")
@@ -45,68 +41,59 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     return combine_exit_codes(codes)
 
 
-def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> int:
-    """Print a pod's cgroups on each version, or why it did not run. Return an exit code."""
+def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str]) -> None:
+    """Print which pods differ between the versions, and then the pods, with those first."""
+    if len(versions) == 1:
+        for pod in pods:
+            _show_pod(pod)
+        return
+    comparisons = {pod.title: pod.compare_versions() for pod in pods}
+    comparison.show(comparisons, versions, comparison.VALUES)
+    is_brief = len(pods) > HANDFUL and not console.is_verbose()
+    folded = []
+    for pod in sorted(pods, key=lambda pod: comparisons[pod.title]):
+        if is_brief and comparisons[pod.title] is Comparison.SAME and not pod.is_computed_wrongly:
+            folded.append(pod)
+        else:
+            _show_pod(pod)
+    if folded:
+        _show_folded(folded, versions, has_others=len(folded) < len(pods))
+
+
+def _show_folded(pods: Sequence[MeasuredPod], versions: Sequence[str], *, has_others: bool) -> None:
+    """Print one line for pods that are the same. Their notes follow, once for the pods that share them."""
+    number = count(len(pods), "other pod" if has_others else "pod")
+    console.show(f"\n{number}: the same on {' and '.join(versions)}. --verbose has the values.", "bold")
+    for notes, titles in group_pairs((pod.notes, pod.title) for pod in pods if pod.notes).items():
+        _show_heading(", ".join(titles), notes)
+
+
+def _show_heading(title: str, notes: Sequence[Line]) -> None:
     console.show(f"\n{printable(title)}", "bold")
-    show_caveats(workload)
-    code = EXIT_OK
-    running = []
-    versions_by_message: dict[tuple[str, str], list[str]] = {}
-    for run in readings:
-        failure = read_failures(run.raw()).get(make_pod_name(workload))
-        if failure is None:
-            running.append(run)
-        elif not failure.is_rejection:
-            code = EXIT_UNKNOWN
-        error = failure.text if failure else ""
-        for message in _list_messages(workload, run, error):
-            versions_by_message.setdefault(message, []).append(run.cell.version)
-    for (text, style), versions in versions_by_message.items():
-        console.show(f"{' and '.join(versions)}: {printable(text)}", style)
-    if running:
-        _show_trees(workload, running)
-    return code
+    for note in notes:
+        console.show(note.text, note.style)
 
 
-def _list_messages(workload: Workload, run: Reading, error: str) -> list[tuple[str, str]]:
-    """Return the text and style of each line about a pod on one version."""
-    messages = []
-    admission = read_admissions(run.raw()).get(make_pod_name(workload))
-    if admission:
-        deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
-        for text in admission.remarks + deciding:
-            messages.append((text, "yellow"))
-    if isinstance(run.observation, NodeSnapshot) and not error:
-        if listed := run.observation.pods[make_pod_name(workload)].listed:
-            messages += [(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))]
-    if error and admission and admission.qos:
-        messages.append((f"admitted as {admission.qos}", "bold"))
-    if error:
-        messages.append((error, "red"))
-    return messages
-
-
-def _show_trees(workload: Workload, running: Sequence[Reading]) -> None:
-    versions = [run.cell.version for run in running]
-    observed = []
-    for run in running:
-        if isinstance(run.observation, NodeSnapshot):
-            pod = run.observation.pods[make_pod_name(workload)]
-            observed.append(tree.build_observed(pod))
-    expected = [_compute_tree(workload, run) for run in running]
-    differing, unexpected = show_tree(versions, observed, expected=expected)
-    if len(versions) > 1:
-        console.show(_describe_differences(differing, versions), "bold")
-    if unexpected:
+def _show_pod(pod: MeasuredPod) -> None:
+    """Print a pod's cgroups on each version, or why it did not run."""
+    _show_heading(pod.title, pod.notes)
+    trees = pod.trees
+    if not trees:
+        return
+    show_tree(list(trees), list(trees.values()), expected=[pod.results[version].computed for version in trees])
+    if len(trees) > 1:
+        console.show(_describe_differences(pod.compare_values(), list(trees)), "bold")
+    if pod.is_computed_wrongly:
         console.show("`lab why` computes the marked values incorrectly: please report this with your manifest.", "red")
 
 
-def _describe_differences(differing: int, versions: Sequence[str]) -> str:
-    if differing == 0:
-        return f"The same on {' and '.join(versions)}."
-    if differing == 1:
-        return "1 value differs."
-    return f"{differing} values differ."
+def _describe_differences(values: Sequence[Comparison], versions: Sequence[str]) -> str:
+    sentences = []
+    if differing := values.count(Comparison.DIFFERENT):
+        sentences.append("1 value differs." if differing == 1 else f"{differing} values differ.")
+    if unread := values.count(Comparison.UNKNOWN):
+        sentences.append(f"{count(unread, 'value')} could not be read on every version.")
+    return " ".join(sentences) or f"The same on {' and '.join(versions)}."
 
 
 def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
@@ -117,16 +104,6 @@ def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) 
                 by_title[titles[name]] = admission
     console.show("")
     substitutions.show(by_title)
-
-
-def _compute_tree(workload: Workload, reading: Reading) -> PodTree:
-    """Compute the tree of `lab why` for this node's feature gates, runc version and memory."""
-    raw = reading.raw()
-    minor = reading.cell.minor
-    facts = parse_node_facts(raw["node-facts.txt"])
-    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
-    behaviour = select_behaviour(minor, parse_feature_gates(raw["gates-apiserver.txt"]))
-    return explain(workload, minor, behaviour, node).tree
 
 
 def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int:

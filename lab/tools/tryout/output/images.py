@@ -18,7 +18,7 @@ from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.terminal import console
-from lab.tools.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
+from lab.tools.tryout.output import advice, all_pods, cells, comparison, conditions, events, logs, quotas, shutdown
 from lab.tools.tryout.output.advice import Answer
 from lab.tools.tryout.output.cells import Measurement
 from lab.tools.tryout.output.logs import Log
@@ -73,6 +73,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     notes = _wrap_lines(_list_notes(sections, rounds))
     log_rows = _share_rows(detailed, taken=len(table) + len(good_news) + len(notes) + 2)
 
+    comparison.show_outcomes({section.title: section.answers for section in sections})
     _show_lines([Line(""), *table])
     for section in detailed:
         _show_section(section, runs, mark, log_rows)

@@ -1,0 +1,145 @@
+"""What `lab try` measured of one pod on each version, and how the versions compare."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.core.formatting import group_pairs
+from lab.core.texts import printable
+from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
+from lab.manifest.pods import make_pod_name
+from lab.manifest.workloads import Workload
+from lab.observe.node import NodeSnapshot, build_node_rules
+from lab.results.reading import Reading
+from lab.rules.defaults import read_pod
+from lab.rules.downward_api import find_node_sized_variables
+from lab.rules.expected import PodTree
+from lab.rules.qos import select_behaviour
+from lab.stages.common.admission import Admission, read_admissions
+from lab.stages.kernel import StartFailure, read_failures
+from lab.tools.tryout.output import substitutions
+from lab.tools.tryout.output.comparison import Comparison, compare
+from lab.tools.tryout.output.table import Line
+from lab.tools.why import tree
+from lab.tools.why.computing import explain
+from lab.tools.why.terminal import list_caveats
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result:
+    """A pod on one version. It has either a ``failure`` or its trees."""
+
+    qos: str | None
+    """The class that the dry run gave it."""
+    messages: Sequence[Line]
+    failure: StartFailure | None = None
+    observed: PodTree | None = None
+    computed: PodTree | None = None
+    """What `lab why` says."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MeasuredPod:
+    """A pod with its result by version."""
+
+    title: str
+    caveats: Sequence[Line]
+    results: Mapping[str, Result]
+
+    @property
+    def trees(self) -> dict[str, PodTree]:
+        """The tree of each version on which it ran."""
+        return {version: result.observed for version, result in self.results.items() if result.observed}
+
+    @property
+    def notes(self) -> tuple[Line, ...]:
+        """Its caveats, warnings and errors. Versions share a line that they have in common."""
+        pairs = [(line, version) for version, result in self.results.items() for line in result.messages]
+        messages = [
+            Line(f"{' and '.join(versions)}: {printable(line.text)}", line.style)
+            for line, versions in group_pairs(pairs).items()
+        ]
+        return (*self.caveats, *messages)
+
+    @property
+    def has_failed_to_start(self) -> bool:
+        """Whether a version did not run it for another reason than a rejection."""
+        return any(result.failure and not result.failure.is_rejection for result in self.results.values())
+
+    @property
+    def is_computed_wrongly(self) -> bool:
+        """Whether `lab why` contradicts a value that is shown."""
+        keys = tree.list_keys(list(self.trees.values()))
+        for result in self.results.values():
+            if result.observed and any(tree.contradicts(result.computed, result.observed, key) for key in keys):
+                return True
+        return False
+
+    def compare_values(self) -> list[Comparison]:
+        """Compare each value that was read on some version."""
+        trees = list(self.trees.values())
+        rows = [[observed.value(key) for observed in trees] for key in tree.list_keys(trees)]
+        return [compare(row) for row in rows if set(row) != {None}]
+
+    def compare_versions(self) -> Comparison:
+        """Compare its admission and its values. One difference is enough, whatever else is unknown."""
+        comparisons = [compare([_identify_admission(result) for result in self.results.values()])]
+        if self.has_failed_to_start:
+            comparisons.append(Comparison.UNKNOWN)
+        return min(comparisons + self.compare_values())
+
+
+def _identify_admission(result: Result) -> Hashable:
+    if result.failure and result.failure.is_rejection:
+        return Comparison.REJECTED
+    return result.observed.qos if result.observed else result.qos
+
+
+def read_pods(
+    workloads: Sequence[Workload], titles: Mapping[str, str], readings: Sequence[Reading]
+) -> list[MeasuredPod]:
+    """Return the pods in the order of the input."""
+    by_version = {run.cell.version: list(_iter_results(workloads, run)) for run in readings}
+    pods = []
+    for index, workload in enumerate(workloads):
+        caveats = [Line(text, style) for text, style in list_caveats(workload)]
+        results = {version: results[index] for version, results in by_version.items()}
+        pods.append(MeasuredPod(title=titles[make_pod_name(workload)], caveats=caveats, results=results))
+    return pods
+
+
+def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[Result]:
+    failures = read_failures(run.raw())
+    admissions = read_admissions(run.raw())
+    for workload in workloads:
+        name = make_pod_name(workload)
+        yield _read_result(workload, run, admissions.get(name), failures.get(name))
+
+
+def _read_result(workload: Workload, run: Reading, admission: Admission | None, failure: StartFailure | None) -> Result:
+    qos = admission.qos if admission else None
+    messages = []
+    if admission:
+        deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
+        messages += [Line(text, "yellow") for text in admission.remarks + deciding]
+    if failure:
+        if qos:
+            messages.append(Line(f"admitted as {qos}", "bold"))
+        messages.append(Line(failure.text, "red"))
+        return Result(qos=qos, messages=messages, failure=failure)
+    assert isinstance(run.observation, NodeSnapshot)
+    pod = run.observation.pods[make_pod_name(workload)]
+    if listed := pod.listed:
+        messages += [Line(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))]
+    return Result(qos=qos, messages=messages, observed=tree.build_observed(pod), computed=_compute_tree(workload, run))
+
+
+def _compute_tree(workload: Workload, reading: Reading) -> PodTree:
+    """Compute the tree of `lab why` for this node's feature gates, runc version and memory."""
+    raw = reading.raw()
+    minor = reading.cell.minor
+    facts = parse_node_facts(raw["node-facts.txt"])
+    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
+    behaviour = select_behaviour(minor, parse_feature_gates(raw["gates-apiserver.txt"]))
+    return explain(workload, minor, behaviour, node).tree

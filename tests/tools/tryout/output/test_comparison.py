@@ -1,0 +1,128 @@
+"""`lab try` on several versions says first which pods differ, and folds only what is the same."""
+
+import logging
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from lab.rules.cgroups import MEMORY_MAX, WEIGHT
+from lab.rules.expected import REGULAR_CONTAINER, Branch, PodTree
+from lab.stages.kernel import StartFailure
+from lab.tools.tryout.output import cgroups, comparison
+from lab.tools.tryout.output.measured import MeasuredPod, Result
+from lab.tools.tryout.output.table import Line
+from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome
+
+
+def make_result(weight=1, computed=None, warning=""):
+    def make_tree(value):
+        branch = Branch("app", REGULAR_CONTAINER, {WEIGHT: value, MEMORY_MAX: None})
+        return PodTree(qos="Burstable", parent="burstable", files={WEIGHT: 1}, branches=(branch,))
+
+    messages = [Line(warning)] if warning else []
+    return Result(qos="Burstable", messages=messages, observed=make_tree(weight), computed=make_tree(computed))
+
+
+RAN = make_result()
+REJECTED = Result(qos=None, messages=[Line("forbidden")], failure=StartFailure(True, "forbidden"))
+STUCK = Result(qos="Burstable", messages=[Line("no room")], failure=StartFailure(False, "no room"))
+CROWD = {f"plain{number}": (RAN, RAN) for number in range(cgroups.HANDFUL)}
+
+
+@pytest.fixture
+def show(capsys):
+    """Return a function that returns the paragraphs about some pods, each as one line."""
+
+    def run(**results):
+        versions = [f"v{number + 1}" for number in range(len(next(iter(results.values()))))]
+        pods = [
+            MeasuredPod(title=title, caveats=(), results=dict(zip(versions, own, strict=True)))
+            for title, own in results.items()
+        ]
+        cgroups.show_pods(pods, versions)
+        return [" ".join(text.split()) for text in capsys.readouterr().out.split("\n\n")]
+
+    return run
+
+
+def test_pods_that_differ_are_named_and_come_first(show):
+    opening, first, second, rest = show(**CROWD, heavy=(RAN, make_result(2)), new=(REJECTED, RAN))
+    assert opening == "2 of 7 pods differ between v1 and v2: heavy, new."
+    assert first.startswith("heavy ")
+    assert first.endswith("1 value differs.")
+    assert second.startswith("new v1: forbidden")
+    assert rest == "5 other pods: the same on v1 and v2. --verbose has the values."
+
+
+def test_a_handful_of_pods_and_verbose_output_have_all_tables(show, caplog):
+    assert sum(WEIGHT in text for text in show(**CROWD)) == 5
+    assert sum(WEIGHT in text for text in show(**CROWD, sixth=(RAN, RAN))) == 0
+    caplog.set_level(logging.DEBUG, "lab")
+    assert sum(WEIGHT in text for text in show(**CROWD, sixth=(RAN, RAN))) == 6
+
+
+@pytest.mark.parametrize(
+    ("results", "sentence", "detail"),
+    [
+        ((REJECTED, REJECTED), "Rejected by v1 and v2: odd.", "v1 and v2: forbidden"),
+        ((STUCK, STUCK), "Not compared", "v1 and v2: no room"),
+        ((RAN, STUCK), "Not compared", "v2: no room"),
+        ((RAN, make_result(None)), "Not compared", "1 value could not be read on every version."),
+    ],
+)
+def test_a_pod_without_values_is_not_the_same(show, results, sentence, detail):
+    opening, odd, _ = show(**CROWD, odd=results)
+    assert opening.startswith(f"5 of 6 pods are the same on v1 and v2. {sentence}")
+    assert opening.endswith(": odd.")
+    assert detail in odd
+
+
+@pytest.mark.parametrize(
+    "results", [(REJECTED, STUCK), (RAN, replace(STUCK, qos="BestEffort")), (RAN, STUCK, make_result(2))]
+)
+def test_a_difference_counts_even_if_a_version_did_not_run_the_pod(show, results):
+    assert show(odd=results)[0].startswith("odd differs between v1 and v2")
+
+
+def test_folding_keeps_warnings_and_wrongly_computed_values(show):
+    warned = (RAN, make_result(warning="deprecated"))
+    opening, wrong, rest, warning = show(**CROWD, a=warned, b=warned, wrong=(RAN, make_result(computed=7)))
+    assert opening == "8 of 8 pods are the same on v1 and v2."
+    assert "(`lab why`: 7)" in wrong
+    assert "please report this" in wrong
+    assert rest.startswith("7 other pods")
+    assert warning == "a, b v2: deprecated"
+
+
+def test_one_version_has_every_table_in_the_order_of_the_input(show):
+    results = dict.fromkeys(CROWD, (RAN,)) | {"odd": (REJECTED,)}
+    assert [text.split()[0] for text in show(**results)] == list(results)
+
+
+def make_answer(outcome, *causes, qos="Burstable"):
+    assessment = Assessment(outcome, tuple(Indication(cause, "app") for cause in causes))
+    return SimpleNamespace(assessment=assessment, pod=SimpleNamespace(qos=qos))
+
+
+READY = make_answer(Outcome.READY)
+CRASHED = make_answer(Outcome.FAILED, Cause.ERROR_EXIT)
+UNDECIDED = make_answer(Outcome.UNKNOWN, Cause.STARVED)
+REFUSED = make_answer(Outcome.NOT_READY, Cause.OBSTACLE, qos=None)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "opening"),
+    [
+        (READY, CRASHED, "1 of 2 pods has different outcomes on v1 and v2: odd."),
+        (CRASHED, make_answer(Outcome.FAILED, Cause.OOM_KILL), "1 of 2 pods has different outcomes"),
+        (REFUSED, make_answer(Outcome.NOT_READY, Cause.OBSTACLE), "1 of 2 pods has different outcomes"),
+        (CRASHED, make_answer(Outcome.FAILED, Cause.RESTART), "2 of 2 pods have the same outcome on v1 and v2."),
+        (READY, UNDECIDED, "1 of 2 pods has the same outcome on v1 and v2.\nNot compared"),
+        (UNDECIDED, UNDECIDED, "1 of 2 pods has the same outcome on v1 and v2.\nNot compared"),
+        (REFUSED, REFUSED, "1 of 2 pods has the same outcome on v1 and v2.\nRejected by v1 and v2: odd."),
+    ],
+)
+def test_outcomes_differ_in_their_kind_and_not_in_their_timing(capsys, first, second, opening):
+    comparison.show_outcomes({"plain": {"v1": READY, "v2": READY}, "odd": {"v1": first, "v2": second}})
+    assert capsys.readouterr().out.lstrip().startswith(opening)
