@@ -280,7 +280,8 @@ def test_why_matches_every_value_of_the_chart_pods_on_real_nodes(cache, artifact
 
     assert result.returncode == 0, result.stderr
     assert "`lab why`" not in result.stdout, result.stdout
-    assert result.stdout.count("BestEffort") == 2 * 2 + 1, result.stdout
+    assert "1 of 10 pods differs between" in result.stdout, result.stdout
+    assert "9 other pods: the same" in result.stdout, result.stdout
 
 
 def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):
