@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.model import Raw
@@ -38,6 +38,7 @@ NAMES = {
 EVENT_BURST = 25
 """How many Events about one pod the kubelet sends before it drops most of them (``defaultSpamBurst``)."""
 
+_READINESS = (Kind.READY, Kind.UNREADY)
 _FROM_STATUS = (
     Kind.STARTED, Kind.RESTARTED, Kind.TERMINATED, Kind.READY, Kind.UNREADY, Kind.RESIZE_PENDING, Kind.RESIZE_FAILED,
 )  # fmt: skip
@@ -84,56 +85,59 @@ class PodEvents:
 
 
 class EventTracker:
-    """Gives every exit and every loss of readiness in consecutive steps exactly one event.
+    """Gives every exit and every change of readiness in consecutive steps exactly one event.
 
-    The timeline repeats an exit when its code becomes known, and has no loss for a pod that has ended or is gone.
+    The timeline repeats an exit when its code becomes known. It has no loss of readiness for a pod that has ended, and
+    takes a new ``lastTransitionTime`` for a change, although a restarted kubelet of 1.34 writes one without a change.
     """
 
     def __init__(self) -> None:
         self._ready: dict[str, str] = {}
         """The names of the ready pods by UID."""
-        self._added: set[tuple[str, float | None]] = set()
         self._exited: set[str] = set()
 
     def adjust(
         self, events: Sequence[Event], changes: Sequence[ListedPod], snapshot: Sequence[ListedPod]
     ) -> list[Event]:
-        """Return the events of the next step, from those of the timeline."""
-        losses = self._follow([*changes, *snapshot])
-        existing = {pod.uid for pod in snapshot}
-        for uid in sorted(self._ready.keys() - existing):
-            losses.append(Event(kind=Kind.UNREADY, time_s=None, pod=self._ready.pop(uid), uid=uid))
-        self._added |= {(loss.uid, loss.time_s) for loss in losses}
-        adjusted = [event for event in events if not self._is_repeated(event)]
+        """Return the events of the next step, from those of the timeline and the statuses of the pods."""
+        adjusted = [event for event in events if self._is_kept(event)]
         self._exited |= {event.container_id for event in events if event.kind is Kind.TERMINATED}
-        for loss in losses:
-            earlier = [event for event in adjusted if _get_second(event) <= _get_second(loss)]
-            adjusted.insert(len(earlier), loss)
+        for change in self._follow_readiness(changes, snapshot):
+            adjusted.insert(_find_position(change, adjusted), change)
         return adjusted
 
-    def _follow(self, statuses: Iterable[ListedPod]) -> list[Event]:
-        losses = []
-        for pod in statuses:
-            if pod.status.is_ready:
-                self._ready[pod.uid] = pod.name
-                continue
-            was_ready = self._ready.pop(pod.uid, None) is not None
-            condition = pod.status.find("Ready")
-            is_in_timeline = pod.status.phase == "Running" and condition.type
-            if was_ready and not is_in_timeline:
-                time_s = parse_time(condition.last_transition_time)
-                losses.append(Event(kind=Kind.UNREADY, time_s=time_s, pod=pod.name, uid=pod.uid))
-        return losses
-
-    def _is_repeated(self, event: Event) -> bool:
+    def _is_kept(self, event: Event) -> bool:
         if event.kind is Kind.TERMINATED:
-            return event.container_id in self._exited
-        # The timeline has an added loss too if the pod runs again before it is ready.
-        return event.kind is Kind.UNREADY and (event.uid, event.time_s) in self._added
+            return event.container_id not in self._exited
+        return event.kind not in _READINESS
+
+    def _follow_readiness(self, changes: Sequence[ListedPod], snapshot: Sequence[ListedPod]) -> Iterator[Event]:
+        for pod in (*changes, *snapshot):
+            time_s = parse_time(pod.status.find("Ready").last_transition_time)
+            if pod.status.is_ready and pod.uid not in self._ready:
+                self._ready[pod.uid] = pod.name
+                yield Event(kind=Kind.READY, time_s=time_s, pod=pod.name, uid=pod.uid)
+            elif not pod.status.is_ready and pod.uid in self._ready:
+                del self._ready[pod.uid]
+                yield Event(kind=Kind.UNREADY, time_s=time_s, pod=pod.name, uid=pod.uid)
+        existing = {pod.uid for pod in snapshot}
+        for uid in sorted(self._ready.keys() - existing):
+            yield Event(kind=Kind.UNREADY, time_s=None, pod=self._ready.pop(uid), uid=uid)
 
 
-def _get_second(event: Event) -> float:
-    return event.time_s // 1 if event.time_s else math.inf
+def _find_position(change: Event, events: Sequence[Event]) -> int:
+    """Return the place of a change of readiness: in the timeline's order, but after the pod's earlier changes."""
+    position = 0
+    for number, event in enumerate(events, start=1):
+        is_earlier_change = event.kind in _READINESS and event.uid == change.uid
+        if event.pod == change.pod and (is_earlier_change or _rank(event) <= _rank(change)):
+            position = number
+    return position
+
+
+def _rank(event: Event) -> tuple[float, int]:
+    second = event.time_s // 1 if event.time_s else math.inf
+    return second, list(Kind).index(event.kind)
 
 
 def find_step_doubts(files: Raw, *, is_watched: bool, has_gap: bool) -> Doubts:

@@ -65,6 +65,18 @@ def test_a_loss_while_the_pod_is_pending_is_listed_once():
     assert view_events(raw, "restart", "unready").count("no longer ready") == 2
 
 
+@pytest.mark.parametrize("position", [0, 2])
+def test_a_new_transition_time_alone_is_no_event(position):
+    def backdate(changes):
+        changes["items"][position]["status"]["conditions"][0]["lastTransitionTime"] = "2029-01-01T00:00:00Z"
+
+    raw = build_raw(second=[(1500, True), (1501, True), (1502, False), (1503, False)])
+    edit_json(raw, "2-changes.json", backdate)
+    readiness = [kind for kind in view_events(raw, "restart", "unready") if kind.endswith("ready")]
+
+    assert readiness == ["ready", "no longer ready"]
+
+
 def test_an_exit_is_not_repeated_when_its_code_becomes_known():
     raw = dict(UNWATCHED)
     lines = raw["7-lifecycle.log"].splitlines(keepends=True)
