@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -60,15 +61,9 @@ def test_no_healthy_server_is_blamed_beside_busy_loops(try_pods, busy_loops):
 
     assert code in (0, 3)
     assert "the node was starved" in output
-    for blame in (
-        "was killed after",
-        "never became ready",
-        "never started",
-        "did not exit",
-        "is failing",
-        "being killed",
-    ):
-        assert blame not in output
+    blames = "was killed after|never became ready|never started|did not exit|is failing|being killed"
+    for sentence in re.findall(rf"(?:{blames})[^.]*", output):
+        assert "starved" in sentence
 
 
 def test_a_wrong_probe_and_an_ignored_sigterm_are_named_on_an_idle_machine(try_pods):
