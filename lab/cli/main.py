@@ -40,7 +40,7 @@ COMMANDS = {
         "run": ("run:run", "Measure an experiment on temporary nodes, and judge its claims."),
         "plan": ("run:plan", "Show what `lab run` would do: versions, stages, minutes, cost."),
         "bisect": ("bisect:bisect", "Binary-search for the release where a verdict changes."),
-        "new": ("new:new", "Create an experiment with one claim and one pod."),
+        "new": ("new:new", "Create an experiment with claims and a pod."),
     },
     "Read results": {
         "summary": ("results:summary", "Write results/summary.md and print the conclusion."),

@@ -48,8 +48,9 @@ def is_pending(pod: WatchedPod, assessment: Assessment) -> bool:
 def _can_pass(pod: WatchedPod, assessment: Assessment, indication: Indication) -> bool:
     if indication.cause in _OPEN_ENDED:
         return True
-    if indication.cause is Cause.KEPT_RUNNING:
-        return assessment.expectations.must_complete
+    if indication.cause in (Cause.KEPT_RUNNING, Cause.NEAR_DEADLINE):
+        is_running = any(container.is_running for container in pod.containers.values())
+        return assessment.expectations.must_complete and is_running
     if indication.cause in (Cause.NOT_CREATED, Cause.UNCLEAR_STATE):
         status = pod.containers[indication.container].status
         waiting = status.state.waiting if status else None
@@ -93,7 +94,8 @@ class Extension:
         if name not in self._awaited:
             self._awaited.add(name)
             state = describe_outcome(pod, replace(assessment, reservations=()))
-            ctx.progress(f"{workload.title}: {state}; waiting up to {self._deadline.remaining_s():.0f} s more")
+            limit = f"waiting up to {self._deadline.remaining_s():.0f} s more (--duration sets a fixed time)"
+            ctx.progress(f"{workload.title}: {state}; {limit}")
         return True
 
 

@@ -6,6 +6,7 @@ import enum
 import math
 from dataclasses import dataclass, replace
 
+from lab.manifest.numbers import read_integer
 from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in
 from lab.workloads.watch.helm_hooks import find_install_hook
 
@@ -119,11 +120,10 @@ def _read_job(job: Object, outer: list[str], *, is_hook: bool) -> Expectations:
         "parallelism": parallelism != 1,
     }
     unapplied = [*outer, *(key for key, applies in is_unusual.items() if applies), *policies, *_list_malformed(job)]
-    has_deadline = type(job.get("activeDeadlineSeconds")) is int
     return Expectations(
         is_job=True,
         is_hook=is_hook,
-        deadline_s=job["activeDeadlineSeconds"] if has_deadline else None,
+        deadline_s=read_integer(job.get("activeDeadlineSeconds")),
         turns=max(1, math.ceil(completions / max(1, parallelism))),
         backoff_limit=None if policies else _get_count(job, "backoffLimit", DEFAULT_BACKOFF_LIMIT),
         unapplied=tuple(dict.fromkeys(unapplied)),
@@ -131,9 +131,9 @@ def _read_job(job: Object, outer: list[str], *, is_hook: bool) -> Expectations:
 
 
 def _list_malformed(spec: Object) -> list[str]:
-    return [key for key in _NUMBERS if spec.get(key) is not None and type(spec[key]) is not int]
+    return [key for key in _NUMBERS if spec.get(key) is not None and read_integer(spec[key]) is None]
 
 
 def _get_count(spec: Object, key: str, default: int) -> int:
-    value = spec.get(key)
-    return value if type(value) is int else default
+    value = read_integer(spec.get(key))
+    return default if value is None else value

@@ -438,7 +438,7 @@ def _check_containers(pod: WatchedPod, expected: Expectations) -> Assessment | N
             if silent := _find_silent_probe(pod, name):
                 return _cannot_tell(silent)
             cause = Cause.NO_LONGER_READY if pod.find_first_s(Kind.UNREADY) else Cause.NEVER_READY
-            return Assessment(Outcome.NOT_READY, (Indication(cause, name),))
+            return Assessment(Outcome.NOT_READY, (Indication(cause, name), *_list_threats(pod)))
     return None
 
 
@@ -497,6 +497,12 @@ def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[
     return indications
 
 
+def _list_threats(pod: WatchedPod) -> list[Indication]:
+    """Return the failing liveness probes, which are about to kill their containers."""
+    failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
+    return [indication for indication in failing if indication.probe is Probe.LIVENESS and not indication.starvation]
+
+
 def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
     """No container has failed, and each one runs or has completed."""
     running = [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.is_running]
@@ -504,11 +510,7 @@ def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
         return Assessment(Outcome.NOT_READY, tuple(Indication(Cause.KEPT_RUNNING, name) for name in running))
     if running and expected.must_complete:
         unfinished = Indication(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
-        failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
-        threats = [
-            indication for indication in failing if indication.probe is Probe.LIVENESS and not indication.starvation
-        ]
-        return Assessment(Outcome.UNKNOWN, (unfinished, *threats))
+        return Assessment(Outcome.UNKNOWN, (unfinished, *_list_threats(pod)))
     if running and pod.status and pod.status.is_ready:
         return Assessment(Outcome.READY, reservations=tuple(_list_reservations(pod, expected)))
     if running and pod.spec.get("readinessGates"):

@@ -9,6 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from lab.nodes.host import LocalHost
+from lab.observe.events import Probe
+from lab.observe.probes import OpenProbe, ProbeState
 from lab.observe.timeline import parse_time
 from lab.observe.traffic import parse_ports
 from lab.tools.tryout import extension, volumes
@@ -50,6 +52,7 @@ def test_a_look_during_the_watch_agrees_with_its_end(name):
         ("ready-1", Expectations(), False),
         ("ready-1", JOB, True),
         ("ready-1", replace(JOB, deadline_s=5), False),
+        ("ready-1", replace(JOB, deadline_s=300, turns=99), True),
         ("crash-loop-3", Expectations(), False),
         ("oom-4", JOB, False),
         ("never-ready-7", Expectations(), True),
@@ -68,6 +71,16 @@ def test_a_probe_that_runs_only_after_the_limit_is_not_awaited(delay_s, is_pendi
     item = find_pod("never-ready-7", {"spec.containers.0.readinessProbe": probe})
     pod = preview(WATCH, [item], '{"items": []}', History(), END_S)["never-ready-7"]
     assert extension.is_pending(pod, decide(pod)) == is_pending
+
+
+def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
+    pod = WATCHED["was-ready-8"]
+    probe = OpenProbe(probe=Probe.LIVENESS, state=ProbeState.FAILING, since_s=END_S, decided_s=END_S + 40)
+    hung = replace(pod, containers={"app": replace(pod.containers["app"], open_probes=[probe])})
+
+    assert not extension.is_pending(pod, decide(pod))
+    assert extension.is_pending(hung, decide(hung))
+    assert "the liveness probe of container app is failing" in describe_outcome(hung)
 
 
 def extend(monkeypatch, find_at):

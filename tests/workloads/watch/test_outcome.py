@@ -10,10 +10,11 @@ from lab.observe.timeline import Event, Kind
 from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admission import Admission
 from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations, Peers
+from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.outcome import Cause, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.load_helper import starve
+from tests.manifest_helper import load_workloads
 from tests.raw_helper import edit_pod, read_raw
 
 WATCH = read_raw("tests/captures/watch/raw")
@@ -126,6 +127,14 @@ def test_a_running_init_container_comes_before_the_starvation():
 
 def test_the_deadline_of_a_job_ends_its_init_container():
     assert list_causes(read_pod(WATCH, "init-hangs"), replace(JOB, deadline_s=5)) == [Cause.DEADLINE]
+
+
+def test_a_deadline_in_exponent_form_is_applied(tmp_path):
+    pod = "{spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}"
+    spec = f"{{activeDeadlineSeconds: 2.592e+06, backoffLimit: 2.0, template: {pod}}}"
+    (tmp_path / "job.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {{name: a}}\nspec: {spec}\n")
+    (job,) = load_workloads(str(tmp_path / "job.yaml"))
+    assert read_expectations(job) == replace(JOB, deadline_s=2_592_000, backoff_limit=2)
 
 
 def test_a_rollout_that_a_quota_stops_is_not_ready():
