@@ -3,12 +3,14 @@
 import json
 import re
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from lab.observe.timeline import Event, Kind
 from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admission import Admission
+from lab.tools.tryout.output import advice
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.outcome import Cause, Outcome, decide
@@ -135,6 +137,16 @@ def test_a_deadline_in_exponent_form_is_applied(tmp_path):
     (tmp_path / "job.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {{name: a}}\nspec: {spec}\n")
     (job,) = load_workloads(str(tmp_path / "job.yaml"))
     assert read_expectations(job) == replace(JOB, deadline_s=2_592_000, backoff_limit=2)
+
+
+def test_versions_that_differ_only_in_the_time_watched_share_a_sentence():
+    pod = read_pod(WATCH, "init-hangs")
+    answers = {}
+    for version, watched in {"v1": pod, "v2": replace(pod, end_s=pod.end_s + 2)}.items():
+        watch = Mock(pods={"a": watched}, find_growth=lambda name: {}, list_running=lambda name: {})
+        watch.find_thrashing.return_value = None
+        answers[version] = advice.Answer.from_round(watch, "a", Expectations())
+    assert advice.describe("Pod a", answers).startswith("Pod a: init container setup still runs")
 
 
 def test_a_rollout_that_a_quota_stops_is_not_ready():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB, format_size, group_pairs
 from lab.manifest.workloads import list_mappings
@@ -82,7 +82,10 @@ def rank(answers: Sequence[Answer]) -> tuple[Outcome, bool]:
 
 def describe(title: str, answers: Mapping[str, Answer]) -> str:
     """Return the paragraph about a workload. ``answers`` are by version."""
-    outcomes = {version: _describe_answer(answer) for version, answer in answers.items()}
+    # Versions that differ only in how long they were watched share the sentence of the newest.
+    timeless = {version: _describe_answer(_drop_times(answer)) for version, answer in answers.items()}
+    shared = {timeless[version]: _describe_answer(answer) for version, answer in answers.items()}
+    outcomes = {version: shared[text] for version, text in timeless.items()}
     sentences = [f"{title}: {_join_versions(outcomes)}."]
     for answer in answers.values():
         sentences += _iter_advice(answer)
@@ -97,6 +100,11 @@ def describe(title: str, answers: Mapping[str, Answer]) -> str:
     *_, newest = answers.values()
     sentences += list_low_requests(newest.watch, newest.name)
     return " ".join(dict.fromkeys(sentences))
+
+
+def _drop_times(answer: Answer) -> Answer:
+    indications = tuple(replace(indication, elapsed_s=0) for indication in answer.assessment.indications)
+    return replace(answer, assessment=replace(answer.assessment, indications=indications))
 
 
 def _capitalize(text: str) -> str:
