@@ -9,7 +9,6 @@ import os
 import subprocess
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -156,10 +155,8 @@ def collect_news(cache, artifacts, folder):
 
 def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
     """No generated workload depends on its peers, so every doubt is needless."""
-    with ThreadPoolExecutor() as pool:
-        pending = pool.submit(collect_answers, cache, artifacts, tmp_path)
-        news = collect_news(cache, artifacts, tmp_path)
-        answers = pending.result()
+    answers = collect_answers(cache, artifacts, tmp_path)
+    news = collect_news(cache, artifacts, tmp_path)
 
     errors = {"false good news": [], "false alarms": [], "needless doubt": []}
     for name, (assessment, sentence) in answers.items():
