@@ -70,6 +70,11 @@ class Chart:
         """Whether it is in an archive."""
         return self._members is not None
 
+    @property
+    def name(self) -> str:
+        """Its name in ``Chart.yaml``."""
+        return str(self._metadata.get("name"))
+
     @classmethod
     def open(cls, path: str) -> Chart:
         """Return the chart in a directory or an archive."""
@@ -130,14 +135,13 @@ class Chart:
         declared = list_mappings(self._metadata, "dependencies") + list_mappings(requirements, "dependencies")
         dependencies = []
         subcharts = list(self._open_subcharts())
-        present = {str(chart._metadata.get("name")) for chart in subcharts}
+        present = {chart.name for chart in subcharts}
         subcharts += self._open_linked([entry for entry in declared if str(entry.get("name")) not in present])
         for chart in subcharts:
-            name = str(chart._metadata.get("name"))
-            entries = [entry for entry in declared if entry.get("name") == name] or [{}]
+            entries = [entry for entry in declared if entry.get("name") == chart.name] or [{}]
             for entry in entries:
                 conditions = str(entry.get("condition") or "").replace(",", " ").split()
-                dependencies.append(Dependency(chart, str(entry.get("alias") or name), tuple(conditions)))
+                dependencies.append(Dependency(chart, str(entry.get("alias") or chart.name), tuple(conditions)))
         return dependencies
 
     def walk(self, path: tuple[Dependency, ...] = ()) -> Iterator[tuple[Chart, tuple[Dependency, ...]]]:
@@ -159,8 +163,8 @@ class Chart:
         return [path for path in paths if self.may_read(path) and not path.startswith(("templates/", "charts/"))]
 
     def _drop_ignored(self, names: list[str]) -> list[str]:
-        """Apply ``.helmignore`` as Helm does, to the outermost directory only. With a negation, ignore nothing."""
-        is_outermost = self._depth == 0 and self._members is None
+        """Apply ``.helmignore`` as Helm does, to a directory that it loads. With a negation, ignore nothing."""
+        is_outermost = self.is_linked or (self._depth == 0 and self._members is None)
         text = (self.read(".helmignore") or "") if is_outermost else ""
         lines = [line.strip() for line in text.splitlines()]
         if any(line.startswith("!") for line in lines):
@@ -207,7 +211,7 @@ class Chart:
             path = f"charts/{name}"
             location = self.location.join(path)
             if name.endswith(".tgz"):
-                yield self.unpack(location, self._read_bytes(path), self._depth + 1)
+                yield self.unpack(location, self.read_bytes(path), self._depth + 1)
             elif self.read(f"{path}/{CHART_FILE}") is not None:
                 yield Chart(location, self._select_members(path), self._depth + 1)
 
@@ -234,7 +238,8 @@ class Chart:
             names.update(name.split("/")[1] for name in self._list_files("charts"))
         return sorted(name for name in names if not name.startswith(("_", ".")))
 
-    def _read_bytes(self, name: str) -> bytes:
+    def read_bytes(self, name: str) -> bytes:
+        """Return the content of a file, or nothing if there is none."""
         if self._members is not None:
             return self._members.get(name, b"")
         path = Path(self.location.join(name).file)

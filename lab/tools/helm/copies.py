@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import tempfile
@@ -10,7 +11,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab.core.signals import interrupt_on_signal
+from lab.tools.common import programs
 from lab.tools.helm.chart import Chart, Location
+from lab.tools.helm.charts import CHART_FILE
+
+_ARCHIVES: dict[str, bytes] = {}
+"""The packed dependencies by their directory. Many charts of a repository can share one."""
 
 
 @contextmanager
@@ -42,5 +48,23 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
             Path(target, name).touch()
     subcharts = dict.fromkeys(entry.chart for entry in chart.dependencies if not entry.chart.is_packed)
     for number, subchart in enumerate(subcharts):
-        name = f"linked-{number}" if subchart.is_linked else os.path.basename(subchart.location.file)
-        _copy(subchart, os.path.join(target, "charts", name), emptied)
+        if subchart.is_linked:
+            source = os.path.realpath(subchart.location.file)
+            _ARCHIVES[source] = _ARCHIVES.get(source) or _pack(subchart)
+            os.makedirs(os.path.join(target, "charts"), exist_ok=True)
+            Path(target, "charts", f"linked-{number}.tgz").write_bytes(_ARCHIVES[source])
+        else:
+            _copy(subchart, os.path.join(target, "charts", os.path.basename(subchart.location.file)), emptied)
+
+
+def _pack(chart: Chart) -> bytes:
+    """Let helm pack a chart as the only dependency of an empty one, so that it has nothing to download."""
+    with tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+        _copy(chart, os.path.join(folder, "source"), ())
+        dependency = {"name": chart.name, "version": ">=0.0.0-0", "repository": "file://../source"}
+        parent = Path(folder, "parent")
+        parent.mkdir()
+        metadata = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
+        (parent / CHART_FILE).write_text(json.dumps(metadata), encoding="utf-8")
+        programs.run_all([["helm", "dependency", "update", "--skip-refresh", str(parent)]], may_blame_helm=False)
+        return b"".join(archive.read_bytes() for archive in (parent / "charts").iterdir())

@@ -7,45 +7,27 @@ Helm has no offline mode. It downloads what the schema of the values refers to
 from __future__ import annotations
 
 import json
-import os
 import re
 from typing import Any
 
-from lab.core.texts import UnreadableText, read_text
+from lab.tools.helm.chart import Chart
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)
 _SCHEMA_REFERENCES = ("$ref", "$dynamicRef", "$recursiveRef")
 _BUILT_IN_DRAFT = re.compile(r"https?://json-schema\.org/(?:draft-0[467]/|draft/2019-09/|draft/2020-12/)?schema#?")
 
 
-def may_fetch_schema(chart: str) -> bool:
+def may_fetch_schema(chart: Chart) -> bool:
     """Return whether validating the values of a chart or of its subcharts may download a schema."""
-    pending = [os.path.realpath(chart)]
-    visited = set()
-    while pending:
-        folder = pending.pop()
-        if folder in visited:
-            continue
-        visited.add(folder)
-        if _has_outside_reference(os.path.join(folder, "values.schema.json")):
-            return True
-        subcharts = os.path.join(folder, "charts")
-        if not os.path.isdir(subcharts):
-            continue
-        for name in os.listdir(subcharts):
-            if name.endswith(".tgz"):
-                return True
-            pending.append(os.path.realpath(os.path.join(subcharts, name)))
-    return False
+    parts = [part for part, _ in chart.walk()]
+    return any(part.unreadable or _has_outside_reference(part.read_bytes("values.schema.json")) for part in parts)
 
 
-def _has_outside_reference(file: str) -> bool:
-    if not os.path.isfile(file):
-        return False
+def _has_outside_reference(schema: bytes) -> bool:
     pairs: list[tuple[str, Any]] = []
     try:
-        json.loads(read_text(file), object_pairs_hook=pairs.extend)
-    except (UnreadableText, ValueError, RecursionError):
+        json.loads(schema or "{}", object_pairs_hook=pairs.extend)
+    except (ValueError, RecursionError):
         return True
     bases = []
     for key, value in pairs:

@@ -235,12 +235,10 @@ def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors, known_ch
     command = ["helm", "template", os.path.abspath(chart)]
     if namespace:
         command.append(f"--namespace={namespace}")
-    try:
-        if may_fetch_schema(chart):
-            command.append("--skip-schema-validation")
-    except OSError as error:
-        return Unit(chart, is_chart=True, error=f"its subcharts cannot be read: {error.strerror}")
-    folders = [part.location.file for part, _ in known_charts.open(chart).chart.walk() if part.is_linked]
+    files = known_charts.open(chart).chart
+    if may_fetch_schema(files):
+        command.append("--skip-schema-validation")
+    folders = [part.location.file for part, _ in files.walk() if part.is_linked]
     groups = max((helm.group_minors(folder, minors) for folder in (chart, *folders)), key=len)
     commands = {group: [*command, helm.format_version_flag(group)] for group in groups}
     return Unit(chart, is_chart=True, commands=commands)
@@ -263,8 +261,7 @@ def _plan_kustomization(root: str, kustomizations: Kustomizations) -> Unit:
 def _build(units: Sequence[Unit]) -> None:
     """Build kustomizations. An object that nested ones repeat stays only in the output of the outermost."""
     outer = {unit.root: [other.root for other in units if unit.sources < other.sources] for unit in units}
-    nested = {root for inner, roots in outer.items() if roots for root in (inner, *roots)}
-    results = builds.build_all(list(outer), nested)
+    results = dict(zip(outer, programs.run_all(list(map(builds.format_command, outer))), strict=True))
     objects = {root: builds.split_objects(result.output) for root, result in results.items()}
     for unit in units:
         result = results[unit.root]
@@ -298,8 +295,7 @@ def list_commands(unit: Unit, known_charts: Charts, stack: ExitStack) -> list[li
     """Return the commands of a unit. They may name a temporary copy, which lasts as long as ``stack``."""
     commands = list(unit.commands.values())
     if unit.is_chart and (copy := stack.enter_context(copies.complete(known_charts.open(unit.root).chart))):
-        # The schema of a dependency may refer to a URL.
-        return [[*command[:2], copy, *command[3:], "--skip-schema-validation"] for command in commands]
+        return [[*command[:2], copy, *command[3:]] for command in commands]
     return commands
 
 

@@ -1,6 +1,6 @@
 """Let Kustomize say which lines give a pod its block.
 
-An origin annotation names the file of an object, but not its line or its patches. So a temporary copy is built in
+An origin annotation would name the file of an object, but not its line or its patches. So a temporary copy is built in
 which every block has a further key, as in ``resources: {"lab-marker-000007": ""}``. The keys that reach a pod's block
 name its lines. The output of this build decides nothing else.
 """
