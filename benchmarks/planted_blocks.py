@@ -2,7 +2,7 @@
 
 It takes two templates that the default values render, two that they do not, and two kustomizations with a Deployment.
 `--exclude` leaves out whatever else was not evaluated, so that the unchanged copy passes `lab scan --render --strict`.
-The exit code is 1 if that command passes a planted block, or fails the unchanged copy.
+The exit code is 1 if that command passes a planted block, names another file for it, or fails the unchanged copy.
 """
 
 import json
@@ -36,8 +36,11 @@ def run_lab(folder: Path, subcommand: str, *flags: str) -> tuple[int, dict]:
     return result.returncode, json.loads(result.stdout)
 
 
-def scan(folder: Path, excluded: set[str]) -> str:
+def scan(folder: Path, excluded: set[str], planted: str = "") -> str:
     code, report = run_lab(folder, "scan", "--strict", *(f"--exclude=/{path}" for path in excluded))
+    sources = [source for finding in report["findings"] for source in finding["sources"]]
+    if (report["affected"] or report["possibly_affected"]) and planted not in json.dumps(sources):
+        return "another file"
     if report["affected"]:
         return "affected"
     if report["possibly_affected"]:
@@ -128,11 +131,12 @@ def main(source: Path) -> int:
         with tempfile.TemporaryDirectory() as parent:
             copy = Path(shutil.copytree(folder, Path(parent, "copy"), symlinks=True))
             plant(copy)
-            answer = scan(copy, unevaluated - {name})
+            # A block in the values has no line, so the finding names the template that prints it.
+            answer = scan(copy, unevaluated - {name}, name if kind in ("template", "values") else "planted")
         answers[answer] += 1
         print(f"{kind}, {name}: {answer}")
     print(dict(answers))
-    return 0 if unchanged == "passed" and not answers["passed"] else 1
+    return 0 if unchanged == "passed" and not answers["passed"] and not answers["another file"] else 1
 
 
 if __name__ == "__main__":

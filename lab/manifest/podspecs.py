@@ -13,8 +13,10 @@ from lab.manifest.read import Item, KeyPath, Problem
 from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 
-_POD_KEYS = ("worker", "workerspec", "predictor", "transformer", "explainer", "podspec")
-"""Keys under which KServe and Buildkite put a pod spec without a surrounding ``spec`` or template."""
+_KSERVE_KEYS = ("worker", "workerspec", "predictor", "transformer", "explainer")
+"""Keys under which KServe puts a pod spec without a surrounding ``spec`` or template, as Buildkite does in podSpec."""
+_SKIPPED_KEYS = ("metadata", "status", "openAPIV3Schema")
+"""Annotations can contain the last applied configuration, and a schema has only examples and defaults."""
 
 
 def search(item: Item) -> Iterator[Workload | tuple[KeyPath, str]]:
@@ -55,7 +57,7 @@ def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | Non
         for index, child in enumerate(node):
             if isinstance(child, str | dict | list):
                 yield from _search(item, child, (*path, index), owner, kind, name)
-    elif isinstance(node, dict):
+    elif isinstance(node, dict) and not ("properties" in node and node.get("type") == "object"):
         if isinstance(node.get("kind"), str) and "apiVersion" in node:
             # A template can itself be an object.
             owner = node
@@ -65,12 +67,12 @@ def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | Non
         is_pod = node is owner and _is_pod(node, kind)
         if isinstance(spec, dict) and (is_pod or ("template" in name and _is_pod_spec(spec, owner, name))):
             yield Workload(item, (*path, "spec"), spec, get_mapping(node, "metadata"), owner, kind)
-        elif ("template" in name or name in _POD_KEYS) and _has_containers(node, named=name != "podspec"):
+        elif "containers" in node and _is_pod_key(name, owner) and _has_containers(node, named=name != "podspec"):
             yield Workload(item, path, node, get_mapping(node, "metadata"), owner, kind)
         elif name == "podspecpatch" and "resources" in node:
             # Argo Workflows and Buildkite apply this patch to containers defined elsewhere.
             yield Workload(item, path, {"resources": node["resources"]}, {}, owner, kind)
-        elif name == "podresource":
+        elif name == "podresource" and path[-3:-2] == ("resource-classes",):
             # Part of a Buildkite resource class.
             yield Workload(item, path, {"resources": node}, {}, owner, kind)
         else:
@@ -79,8 +81,7 @@ def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | Non
                 for index, operation in enumerate(node["patch"]):
                     yield from _search_patch(item, operation, (*path, "patch", index), target)
             for key, child in node.items():
-                # Annotations can contain the last applied configuration.
-                if key in ("metadata", "status") or not isinstance(child, (str, dict, list)):
+                if key in _SKIPPED_KEYS or not isinstance(child, (str, dict, list)):
                     continue
                 # Most values are short strings; recursing into them would take a third of the run time.
                 if not isinstance(child, str) or "\n" in child or "resources" in child or "containers" in child:
@@ -107,6 +108,13 @@ def _search_patch(item: Item, operation: Any, path: KeyPath, target: Mapping[str
         # A path that points into `containers` produces a mapping, not a list.
         if isinstance(match, Workload) and isinstance(match.spec.get("containers", []), list):
             yield replace(match, path=(*path, "value"))
+
+
+def _is_pod_key(name: str, owner: Object) -> bool:
+    """In the values of a chart, the `resources` below such a key are usually those of a container."""
+    if name in _KSERVE_KEYS:
+        return str(owner.get("apiVersion")).startswith("serving.")
+    return name == "podspec" or ("template" in name and owner.get("kind") not in (None, "HelmRelease"))
 
 
 def _is_pod(obj: Object, kind: str | None) -> bool:

@@ -11,7 +11,7 @@ from lab.cli.main import main
 from lab.terminal import console
 from tests.cli.test_accounting import RELEASE, folder, limits, pod, run, run_json, write  # noqa: F401
 
-SERVICE = "apiVersion: v1\nkind: Service\nmetadata: {name: dns}\nspec:\n  clusterIP: {NET}.10\n"
+SERVICE = "apiVersion: v1\nkind: Service\nmetadata: {name: dns}\nspec:\n  clusterIP: a: b\n"
 LONG = "clusters/production/europe/applications/payments/gateway"
 
 
@@ -82,8 +82,9 @@ def test_a_skipped_file_is_in_the_reports_and_fails_none():
     assert run("scan . --strict")[0] == 0
 
 
-def test_an_unparsable_limit_range_fails_a_strict_scan():
-    write({"web.yaml": pod(), "limits.yaml": limits().replace("1Gi", "{SIZE}Gi")})
+@pytest.mark.parametrize("size", ["{SIZE}Gi", "a: b"])
+def test_an_unparsable_limit_range_fails_a_strict_scan(size):
+    write({"web.yaml": pod(), "limits.yaml": limits().replace("1Gi", size)})
 
     assert [run(line)[0] for line in ("scan .", "scan . --strict")] == [0, 1]
 

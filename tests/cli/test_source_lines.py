@@ -143,11 +143,33 @@ def test_the_line_of_another_object_in_the_template_is_not_blamed():
 
 
 @needs_helm
-def test_a_block_in_an_included_file_is_one_finding_at_the_template():
+def test_a_block_in_an_included_file_is_one_finding_at_its_line():
     loop = '{{- range $path, $_ := .Files.Glob "pods/*" }}\n---\n{{ tpl ($.Files.Get $path) $ }}\n{{- end }}\n'
     write({**chart("app", web=loop), "app/pods/a.yaml": templated("a", "a"), "app/values.yaml": "a: {}"})
 
-    assert list_results() == [("app/templates/web.yaml", None, "error")]
+    assert list_results() == [("app/pods/a.yaml", 6, "error")]
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    "template",
+    [
+        'apiVersion: v1\nkind: Pod\nmetadata: {name: web}\n{{ include "outer" . }}\n',
+        '{{ include "whole" . }}\n',
+        '{{- if .Values.on }}\n{{ include "whole" . }}\n{{- end }}\n---\n' + HEALTHY,
+    ],
+)
+def test_a_block_in_a_named_template_is_found_at_its_line(template):
+    spec = "spec:\n  resources: {}\n  containers: [{name: a, image: a, resources: {requests: {cpu: 1}}}]\n"
+    helpers = {
+        "inner": spec,
+        "outer": '{{ include "inner" . }}\n',
+        "whole": 'apiVersion: v1\nkind: Pod\nmetadata: {name: b}\n{{ include "outer" . }}\n',
+    }
+    text = "".join(f'{{{{ define "{name}" }}}}\n{body}{{{{ end }}}}\n' for name, body in helpers.items())
+    write({**chart("app", web=template), "app/templates/_pod.tpl": text, "app/values.yaml": "'on': false"})
+
+    assert [result[:2] for result in list_results()] == [("app/templates/_pod.tpl", 3)]
 
 
 @needs_kubectl

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -57,6 +58,13 @@ class Exclusions:
     @cached_property
     def _spec(self) -> GitIgnoreSpec:
         return _compile(self._patterns)
+
+
+def format_exclusion(file: str) -> str:
+    """Return the flag that leaves out a file. Outside of the working directory, a pattern can match only its name."""
+    path = Path(os.path.abspath(file))
+    pattern = f"/{path.relative_to(Path.cwd()).as_posix()}" if Path.cwd() in path.parents else path.name
+    return f"--exclude {shlex.quote(pattern)}"
 
 
 def _compile(patterns: Sequence[str]) -> GitIgnoreSpec:

@@ -23,7 +23,17 @@ _KEYWORD = re.compile(r"\w*")
 _SILENT = re.compile(
     r"(?:with|if|range|define|else|end|fail|break|continue)\b|/\*|\$\w*(?:\s*,\s*\$\w*)?\s*:?=|.*\|\s*fail$"
 )
-_PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|<%.*?%>")
+_ACTIONS = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|<%.*?%>")
+_PLACEHOLDER = re.compile(
+    _ACTIONS.pattern
+    + r"""| \[\[.*?\]\] | \$\{.*?\}
+    | [%\#]? \{ (?:(?!:[ ])[^{}\n])* \} \#? (?![\]}])  # braces that are no mapping
+    | \[ [\w -]+ \] (?=[\w/:.-])                      # brackets that are no list
+    | [$%@]+ \w+ [%@]*                                # a name after a sigil
+    | ^[ ]* (?: [$(<].*[)>] | __\w+__ | [ ]\.\.\. ) [ ]*$  # what stands for whole lines
+    """,
+    re.MULTILINE | re.VERBOSE,
+)
 
 
 def join_actions(text: str) -> str:
@@ -42,15 +52,15 @@ def _join_action(match: re.Match[str]) -> str:
 
 
 def explains_error(document: SourceText, line: int | None) -> bool:
-    """Return whether a document is no YAML only because it has the actions of Go, Jinja or ERB.
+    """Return whether a document is no YAML only because it has placeholders.
 
-    That is so if an action is next to the error, or if the document can be read without its actions.
+    That is so if it can be read without them, or if an action of Go, Jinja or ERB is next to the error.
     """
     if not _PLACEHOLDER.search(document.text):
         return False
     lines = document.text.split("\n")
     number = (line or document.first) - document.first
-    if any(map(_PLACEHOLDER.search, lines[max(number - 1, 0) : number + 1])):
+    if any(map(_ACTIONS.search, lines[max(number - 1, 0) : number + 1])):
         return True
     literal = [_PLACEHOLDER.sub("x", text) for text in lines if _PLACEHOLDER.sub("", text).strip()]
     return not any(isinstance(entry, Problem) for entry in read("\n".join(literal), ""))
@@ -83,14 +93,3 @@ def update_controls(controls: list[str], line: str) -> None:
 @functools.lru_cache(CACHED_LINES)
 def _list_keywords(line: str) -> tuple[tuple[str, str], ...]:
     return tuple((get_keyword(action), action) for action in ACTION.findall(line))
-
-
-def is_at_margin(before: str, action: str) -> bool:
-    """Return whether an action, with its braces, may print at the left margin after the text ``before`` it."""
-    literal = ACTION.sub("", before)
-    added = INDENT.search(action)
-    if added and int(added[1]) > 0:
-        return False
-    if "nindent" in action:
-        return True
-    return not literal or (literal.isspace() and action.startswith("{{-"))

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.tools.common.fragments import has_sign_of_pods
-from lab.tools.helm.actions import ACTION, CACHED_LINES, is_at_margin, is_silent, join_actions, update_controls
+from lab.tools.helm.actions import ACTION, CACHED_LINES, INDENT, is_silent, join_actions, update_controls
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")
 _NAME = re.compile(r"^metadata:(?:\s*\n(?:(?:[ {].*)?\n)*?  name: *(.*)| *\{ *name: *([\w.-]+) *[,}])", re.MULTILINE)
@@ -189,10 +189,16 @@ def _read_content(text: str) -> _Content:
     if not has_literal:
         # Alone in a line, this only validates a value.
         printing = [match for match in printing if not match[1].startswith("required ") or "|" in match[1]]
-    prints_at_margin = any(is_at_margin(text[: match.start()], match[0]) for match in printing)
+    prints_at_margin = any(_is_at_margin(text[: match.start()], match[0]) for match in printing)
     may_declare = "kind" in literal or "apiVersion" in literal
     declaration = _TYPE.match(ACTION.sub(_keep_printing, text)) if may_declare else None
     return _Content(literal, has_literal or bool(printing), prints_at_margin, declaration)
+
+
+def _is_at_margin(before: str, action: str) -> bool:
+    if (added := INDENT.search(action)) and int(added[1]) > 0:
+        return False
+    return "nindent" in action or not ACTION.sub("", before)
 
 
 def _add_content(document: Document, content: _Content, controls: Sequence[str]) -> None:

@@ -27,7 +27,7 @@ from lab.manifest.read import (
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 from lab.tools.common import fragments
-from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.exclusions import Exclusions, format_exclusion
 from lab.tools.common.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
 from lab.tools.helm import charts
@@ -72,6 +72,7 @@ class Walker:
         known_charts: Charts | None = None,
     ) -> None:
         self.exclusions = exclusions or Exclusions()
+        self._can_exclude = subcommand != "try"
         self.omissions = Omissions(self.exclusions.paths)
         self.charts = known_charts or Charts()
         self._listing = Listing(paths, self.exclusions)
@@ -227,8 +228,8 @@ class Walker:
         self.skip_text(re.sub(r"(?m)^[ \t]*#.*", "", text), file)
 
     def skip_template_text(self, text: str, file: str) -> None:
-        """Record a part of a file that is a template, unless it cannot contain a pod."""
-        if self.is_chart_template(file) or _may_contain_pod(text):
+        """Record a part of a file that is a template, unless it can neither contain nor change a pod."""
+        if self.is_chart_template(file) or _may_contain_pod(text) or _may_change_pod(text):
             self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
 
     def is_unrendered(self, problem: Problem, source: Source) -> bool:
@@ -247,11 +248,12 @@ class Walker:
         is_relevant = fragments.RELEVANT.search(source.text) is not None
         may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
         problem = replace(problem, harmless=not (source.named or may_have_pod))
-        if problem.harmless and is_relevant and any(kind in document for kind in NAMESPACED_KINDS):
-            # It has no pod, but may change one.
+        if problem.harmless and is_relevant and _may_change_pod(document):
             self.recorder.add_file(source.file, UnevaluatedReason.UNRENDERED)
         if problem.harmless:
             self.omissions.unparsed.add(source.file)
+        elif not source.named and self._can_exclude:
+            problem = replace(problem, text=f"{problem.text}; to skip it, add {format_exclusion(source.file)}")
         last = self.problems[-1] if self.problems else None
         is_repeated = last and last.is_template and (last.file, last.harmless) == (problem.file, problem.harmless)
         if not (problem.is_template and is_repeated):
@@ -402,6 +404,10 @@ def _may_contain_pod(template: str) -> bool:
     from lab.tools.helm.documents import may_contain_pod
 
     return may_contain_pod(template)
+
+
+def _may_change_pod(text: str) -> bool:
+    return any(kind in text for kind in NAMESPACED_KINDS)
 
 
 def _is_plain_manifest(text: str) -> bool:

@@ -140,7 +140,9 @@ class Scan:
     def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
         """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
         is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
-        if problem.source is None or not (is_allowed or self._walker.is_unrendered(problem, source)):
+        is_strict = source.named and not self._templates
+        is_template = is_allowed or self._walker.is_unrendered(problem, source._replace(named=is_strict))
+        if problem.source is None or not is_template:
             self._walker.add_error(problem, source)
             return
         self.report.objects += 1

@@ -215,7 +215,7 @@ class OtherValues:
         finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
         finding = locate_in_chart(finding, self.templates)
         if finding.sources:
-            finding = replace(finding, line=finding.sources[0].line, member=finding.sources[0].member)
+            finding = replace(finding, **finding.sources[0]._asdict())
         return replace(finding, affected=None, note=self._add_advice(note))
 
     def _check_lines(

@@ -21,7 +21,7 @@ from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
 from lab.tools.scan.facts import EMPTY_BLOCK
 
 _KEY = re.compile(r"(\s*)((?:\{\{[^{}]*\}\})*)[\"']?resources[\"']?:\s*(.*)")
-_CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:")
+_CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:(?! *\[\])")
 _PARENT = re.compile(r"\s*[\"']?(\w+)[\"']?:")
 _KIND = re.compile(r"kind:\s*[\"']?(\w+)")
 _WORKLOAD = re.compile(
@@ -32,7 +32,9 @@ _NO_QUANTITY = re.compile(r"(?:[{},]|[\"']?(?:requests|limits)[\"']?:(?:null|~)?
 """Matches text after its white space is removed."""
 _VALUE = re.compile(r"(?<![\w\"])(?:\$\w*(?=\.Values))?(\$\w[\w.]*|\.[\w.]*)")
 _INCLUDE = re.compile(r"\b(?:include|template) ")
-_DEFINED_BLOCK = re.compile(r'define ("[^"]+")[^}]*\}\}(?:\s|\{\{[^}]*\}\})*resources:')
+_COMPUTED_NAME = re.compile(r"\b(?:include|template) +[($.]|\.Files\b")
+_DEFINITION = re.compile(r'define ("[^"]+")[^}]*\}\}(.*?)(?=\bdefine "|\Z)', re.DOTALL)
+_STARTS_WITH_BLOCK = re.compile(r"(?:\s|\{\{[^}]*\}\})*resources:")
 REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
@@ -49,6 +51,13 @@ class Block(NamedTuple):
         return not _list_printing([self.value])
 
 
+class _Definition(NamedTuple):
+    """A named template. ``block`` is the line of the key ``resources``, if it starts with that."""
+
+    body: str
+    block: SourceLine | None
+
+
 def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
     """Yield a diagnosis for each pod-level ``resources`` that may render empty."""
     for block in find_blocks(text.text):
@@ -62,25 +71,48 @@ def diagnose_chart(chart: Chart) -> Iterator[tuple[Location, Block, ScanDiagnosi
         for name, text in (files | part.templates).items():
             for block in find_blocks(text):
                 location = part.location.join(name)
-                yield location, block, _diagnose_block(block, _locate(block, location))
+                yield location, block, _diagnose_block(block, _locate(block.position, location))
 
 
 def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
-    """Add the blocks of the document that a rendered finding comes from, if only one document can be that."""
+    """Add the blocks of the documents that a rendered finding may come from, or else those that they may include."""
     template = templates.by_source.get(finding.template)
     if template is None or finding.reason != EMPTY_BLOCK:
         return finding
-    origins = [entry for entry in templates.split(template) if entry.may_render(finding.kind or "", finding.name or "")]
-    if len(origins) != 1:
-        return finding
-    blocks = [block for block in find_blocks(template.text) if origins[0].has_line(block.position)]
-    return replace(finding, sources=tuple(_locate(block, template.location) for block in blocks))
+    documents = templates.split(template)
+    origins = [entry for entry in documents if entry.may_render(finding.kind or "", finding.name or "")] or documents
+    blocks = [block for block in find_blocks(template.text) if any(entry.has_line(block.position) for entry in origins)]
+    sources = [_locate(block.position, template.location) for block in blocks]
+    text = "\n".join(line for entry in origins for line in entry.lines)
+    return replace(finding, sources=tuple(sources or _locate_included(text, templates)))
 
 
-def _locate(block: Block, location: Location) -> SourceLine:
+def _locate_included(text: str, templates: ChartTemplates) -> list[SourceLine]:
+    """Return the blocks in the named templates that a text leads to. With a computed name, that may be any file."""
+    definitions = _read_definitions(templates.chart)
+    names: set[str] = set()
+    while found := {name for name in definitions if name in text} - names:
+        names |= found
+        text += "".join(definitions[name].body for name in found)
+    blocks = list(diagnose_chart(templates.chart))
+    named = [entry.location for _, block, entry in blocks if any(name in str(block.controls) for name in names)]
+    lines = text.split("\n")
+    for number, line in enumerate(lines):
+        # A named template that starts with the key has no context of its own.
+        indent = INDENT.search(line)
+        included = [entry.block for name, entry in definitions.items() if entry.block and name in line]
+        if included and indent and _is_in_pod_spec(lines, number, int(indent[1])):
+            named += included
+    if named or not _COMPUTED_NAME.search(text):
+        return named
+    manifests = {entry.location for entry in templates.by_source.values()}
+    return [entry.location for location, _, entry in blocks if location not in manifests]
+
+
+def _locate(position: int, location: Location) -> SourceLine:
     if location.member:
-        return SourceLine(location.name, None, f"{location.member}:{block.position + 1}")
-    return SourceLine(location.name, block.position + 1)
+        return SourceLine(location.name, None, f"{location.member}:{position + 1}")
+    return SourceLine(location.name, position + 1)
 
 
 def find_blocks(text: str) -> Iterator[Block]:
@@ -104,7 +136,7 @@ def find_blocks(text: str) -> Iterator[Block]:
 
 def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
     """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
-    names = _list_block_helpers(chart)
+    names = [name for name, definition in _read_definitions(chart).items() if definition.block]
     controls: list[str] = []
     if not any(name in text for name in names):
         return
@@ -115,9 +147,16 @@ def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
 
 
 @functools.lru_cache(1)
-def _list_block_helpers(chart: Chart) -> set[str]:
-    texts = [text for part, _ in chart.walk() for text in part.templates.values()]
-    return {name for text in texts for name in _DEFINED_BLOCK.findall(text)}
+def _read_definitions(chart: Chart) -> dict[str, _Definition]:
+    """Return the named templates by their quoted names."""
+    definitions = {}
+    for part, _ in chart.walk():
+        for file, text in part.templates.items():
+            for match in _DEFINITION.finditer(text):
+                key = _STARTS_WITH_BLOCK.match(text, match.start(2))
+                line = _locate(text.count("\n", 0, key.end()), part.location.join(file)) if key else None
+                definitions[match[1]] = _Definition(match[2], line)
+    return definitions
 
 
 def _may_be_empty(block: Block) -> bool:
@@ -204,12 +243,16 @@ def _is_in_pod_spec(lines: list[str], number: int, indent: int) -> bool:
     if parents[:1] != ["spec"] and not is_beside:
         return False
     document = _get_document(lines, number)
+    if any("actions.summerwind." in line for line in document):
+        return False
     kinds = [match[1] for match in map(_KIND.match, document) if match]
     if parents == ["spec", "template"]:
         return is_beside or any(map(_WORKLOAD.match, document))
     if parents == ["spec"] and kinds:
         return "Pod" in kinds
-    return is_beside and (not kinds or parents[:1] == ["spec"])
+    # Without a kind, it is a part of a pod, unless it lies below a key of the values of a chart.
+    is_part = not kinds and (not parents or parents[0] == "podSpec" or _has_keyword(lines[:number], ["define"]))
+    return is_beside and (is_part or parents[:1] == ["spec"])
 
 
 def _list_parents(lines: list[str], number: int, indent: int) -> list[str]:
