@@ -112,9 +112,8 @@ def _search_patch(item: Item, operation: Any, path: KeyPath, target: Mapping[str
 
 def _is_pod_key(name: str, owner: Object) -> bool:
     """In the values of a chart, the `resources` below such a key are usually those of a container."""
-    if name in _KSERVE_KEYS:
-        return str(owner.get("apiVersion")).startswith("serving.")
-    return name == "podspec" or ("template" in name and owner.get("kind") not in (None, "HelmRelease"))
+    is_resource = owner.get("kind") not in (None, "HelmRelease")
+    return name == "podspec" or (is_resource and ("template" in name or name in _KSERVE_KEYS))
 
 
 def _is_pod(obj: Object, kind: str | None) -> bool:

@@ -3,6 +3,7 @@
 import json
 import shutil
 from dataclasses import replace
+from xml.etree import ElementTree
 
 import pytest
 
@@ -109,7 +110,8 @@ def test_a_stage_of_other_files_leaves_the_headline_to_a_current_one(experiment,
     assert main(["run", "--versions", "v1.37.1", "--stages", "class,kernel"]) == EXIT_OK
     (experiment.folder / "manifests/pods.yaml").write_text(POD.replace("100m", "200m"))
 
-    assert main(["summary"]) == EXIT_OK
+    assert main(["summary", "--junit", "claims.xml"]) == EXIT_OK
+    assert ElementTree.parse("claims.xml").find(".//testcase[@name='inputs are current']/error") is not None
     text = (experiment.folder / "results/summary.md").read_text()
     assert "Current" in text.splitlines()[0]
     assert text.index("(kvm") < text.index("(none")

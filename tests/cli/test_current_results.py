@@ -108,7 +108,8 @@ def test_changed_steps_and_node_settings_are_named_everywhere(tmp_path, capfd, n
     edit(folder / "manifests/cases.toml", old, new)
     assert main(["summary", str(folder), "--junit", str(tmp_path / "claims.xml")]) == 0
     assert f"was measured: {change}" in (folder / "results/summary.md").read_text()
-    assert {kind for (_, case), kind in read_junit(tmp_path / "claims.xml").items() if "current" in case} == {"error"}
+    # These results are the reference, which fails no report.
+    assert {kind for (_, case), kind in read_junit(tmp_path / "claims.xml").items() if "current" in case} == {"skipped"}
     for command in (["export", str(tmp_path / "values.csv")], ["diff", "1.37", "1.37"]):
         capfd.readouterr()
         assert main([*command, "--experiment", str(folder)]) == 0

@@ -9,7 +9,7 @@ from itertools import pairwise
 import pytest
 
 from lab.claims.shapes import describe_view
-from lab.core.partial_text import UnknownPart
+from lab.core.partial_text import PartialList, UnknownPart
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.results.store import Store
@@ -80,8 +80,8 @@ def test_every_value_in_a_view_is_exported(folder):
         for path, value in iter_leaves(view):
             if stage == "watch" and path[0] == "pods":
                 continue  # The medians of the exported repetitions.
-            if isinstance(value, UnknownPart):
-                continue  # A starved node has left it unknown.
+            if isinstance(value, UnknownPart | PartialList):
+                continue  # A starved node or an earlier release has left it unknown, or incomplete.
             # A step may also be named "pods".
             owners = [name for parent, name in pairwise(path) if parent == "pods" and name in exported]
             candidates = exported[owners[-1]] if owners else everything

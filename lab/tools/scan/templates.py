@@ -21,7 +21,7 @@ from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
 from lab.tools.scan.facts import EMPTY_BLOCK
 
 _KEY = re.compile(r"(\s*)((?:\{\{[^{}]*\}\})*)[\"']?resources[\"']?:\s*(.*)")
-_CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:(?! *\[\])")
+_CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:")
 _PARENT = re.compile(r"\s*[\"']?(\w+)[\"']?:")
 _KIND = re.compile(r"kind:\s*[\"']?(\w+)")
 _WORKLOAD = re.compile(
@@ -251,7 +251,8 @@ def _is_in_pod_spec(lines: list[str], number: int, indent: int) -> bool:
     if parents == ["spec"] and kinds:
         return "Pod" in kinds
     # Without a kind, it is a part of a pod, unless it lies below a key of the values of a chart.
-    is_part = not kinds and (not parents or parents[0] == "podSpec" or _has_keyword(lines[:number], ["define"]))
+    is_outermost = not parents and "containers: []" not in document
+    is_part = not kinds and (is_outermost or parents[:1] == ["podSpec"] or _has_keyword(lines[:number], ["define"]))
     return is_beside and (is_part or parents[:1] == ["spec"])
 
 
