@@ -22,7 +22,8 @@ _OWN_LINES = (
     r"(?:Normal|Warning)  +[A-Z]\w+  +(?:\d+[smhd]|<unknown>)",
 )
 """kubectl aligns values with at least two spaces, which sets these lines apart from YAML with capitalized keys."""
-_OWN_LINE = re.compile(rf"^[ \t]*(?:{'|'.join(_OWN_LINES)})", re.MULTILINE)
+_OWN_LINE = rf"(?m)^[ \t]*(?:{'|'.join(_OWN_LINES)})"
+"""It is compiled on first use, because few inputs need it."""
 
 
 def explain_description(text: str) -> str:
@@ -31,7 +32,7 @@ def explain_description(text: str) -> str:
     start = preamble.end() if preamble else 0
     if head := _HEAD.match(text, start):
         pod = f"{head['name']} -n {head['namespace']}"
-    elif _CAPITAL.match(text, start) and _OWN_LINE.search(text, start) and not _MANIFEST_KEY.search(text):
+    elif _CAPITAL.match(text, start) and re.search(_OWN_LINE, text[start:]) and not _MANIFEST_KEY.search(text):
         pod = "NAME"
     else:
         return ""

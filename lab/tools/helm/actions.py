@@ -24,15 +24,15 @@ _SILENT = re.compile(
     r"(?:with|if|range|define|else|end|fail|break|continue)\b|/\*|\$\w*(?:\s*,\s*\$\w*)?\s*:?=|.*\|\s*fail$"
 )
 _ACTIONS = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|<%.*?%>")
-_PLACEHOLDER = re.compile(
-    _ACTIONS.pattern
+_PLACEHOLDER = (
+    "(?mx)"
+    + _ACTIONS.pattern
     + r"""| \[\[.*?\]\] | \$\{.*?\}
     | [%\#]? \{ (?:(?!:[ ])[^{}\n])* \} \#? (?![\]}])  # braces that are no mapping
     | \[ [\w -]+ \] (?=[\w/:.-])                      # brackets that are no list
     | [$%@]+ \w+ [%@]*                                # a name after a sigil
     | ^[ ]* (?: [$(<].*[)>] | __\w+__ | [ ]\.\.\. ) [ ]*$  # what stands for whole lines
-    """,
-    re.MULTILINE | re.VERBOSE,
+    """
 )
 
 
@@ -56,13 +56,13 @@ def explains_error(document: SourceText, line: int | None) -> bool:
 
     That is so if it can be read without them, or if an action of Go, Jinja or ERB is next to the error.
     """
-    if not _PLACEHOLDER.search(document.text):
+    if not re.search(_PLACEHOLDER, document.text):
         return False
     lines = document.text.split("\n")
     number = (line or document.first) - document.first
     if any(map(_ACTIONS.search, lines[max(number - 1, 0) : number + 1])):
         return True
-    literal = [_PLACEHOLDER.sub("x", text) for text in lines if _PLACEHOLDER.sub("", text).strip()]
+    literal = [re.sub(_PLACEHOLDER, "x", text) for text in lines if re.sub(_PLACEHOLDER, "", text).strip()]
     return not any(isinstance(entry, Problem) for entry in read("\n".join(literal), ""))
 
 
