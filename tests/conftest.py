@@ -15,9 +15,9 @@ import pytest
 
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
-from tests import reaper
-from tests.engines import Engine, select_qemu
-from tests.waiting import Waiting
+from tests.helpers import reaper
+from tests.helpers.engines import Engine, select_qemu
+from tests.helpers.waiting import Waiting
 
 ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
@@ -138,7 +138,7 @@ def cache(artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(autouse=True)
 def ignore_starvation(request, monkeypatch):
-    """Do for a test on a real node what tests/patient_lab.py does for a subprocess."""
+    """Do for a test on a real node what tests/helpers/patient_lab.py does for a subprocess."""
     if request.node.get_closest_marker("node") and not request.node.get_closest_marker("e2e"):
         monkeypatch.setattr(starvation, "LEAST_WAIT_S", math.inf)
 

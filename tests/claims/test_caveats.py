@@ -18,8 +18,8 @@ from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
 from lab.stages.common.context import StageContext
 from lab.stages.common.declarations import Each
-from tests.captures_helper import cell_of
 from tests.conftest import ROOT
+from tests.helpers.captures import cell_of
 
 ROWS = {row.name: row for row in (*TABLE, HANDLER)}
 STEPS = """
@@ -392,8 +392,8 @@ def test_the_bundled_experiment_has_no_warning():
 
 
 def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, capfd):
-    """Release 0a67a5e7 measured the attempt, before substitutions declared anything."""
-    folder = shutil.copytree(ROOT / "tests/captures/substituted", tmp_path / "experiment")
+    """Release 0.2.0-d measured the attempt, before substitutions declared anything."""
+    folder = shutil.copytree(ROOT / "tests/data/captures/substituted", tmp_path / "experiment")
     planned = list_warnings(history.read(folder / "CLAIM.md").claims, Experiment.load(folder))
     junit = tmp_path / "junit.xml"
 

@@ -22,11 +22,11 @@ from lab.results.store import Store
 from lab.workloads.steps.stage import STAGE
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.values import RECORD as WATCH
-from tests.raw_helper import read_raw
+from tests.helpers.raw import read_raw
 
 CELL = Cell(distro="upstream", version="v1.37.1")
 MASK = format_mask(["db/user"])
-ATTEMPT = Path("tests/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001")
+ATTEMPT = Path("tests/data/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001")
 APP = "steps.observe.pods.app.containers.app"
 
 

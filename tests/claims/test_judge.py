@@ -14,7 +14,7 @@ from lab.core.model import PRIMARY_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
-from tests.captures_helper import cell_of, claims, edit_json, edit_text, load
+from tests.helpers.captures import cell_of, claims, edit_json, edit_text, load
 
 
 def make_component_files(cell: Cell) -> dict[str, str]:

@@ -13,8 +13,8 @@ from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.stages import by_name
 from lab.stages.common.declarations import Each
-from tests.captures_helper import cell_of
 from tests.conftest import ROOT
+from tests.helpers.captures import cell_of
 
 GRACE = Experiment.load(ROOT / "experiments/grace-period")
 FOLDERS = [

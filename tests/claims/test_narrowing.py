@@ -10,8 +10,8 @@ from lab.core.model import Environment, Stamp, Verdict
 from lab.results.importing import plan_import
 from lab.results.reading import read
 from lab.results.store import Store
-from tests.captures_helper import cell_of, load
-from tests.git_helper import repository  # noqa: F401
+from tests.helpers.captures import cell_of, load
+from tests.helpers.git import repository  # noqa: F401
 
 UNUSUAL = "minor in (34, 36, 37) or gate('Other', False)"
 

@@ -24,8 +24,8 @@ from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import LocalHost
 from tests.conftest import ROOT
 
-TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/captures/v1.37.1/class").iterdir()}
-UNFIXED_TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/captures/v1.34.12/class").iterdir()}
+TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.37.1/class").iterdir()}
+UNFIXED_TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.34.12/class").iterdir()}
 BY_STAGE = ("pods.json", "cgroups.jsonl")
 
 POD = """\

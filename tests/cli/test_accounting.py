@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.cli.main import main
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 
 def pod(name="web", metadata="", spec=""):

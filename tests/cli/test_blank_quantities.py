@@ -5,7 +5,7 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment.files import read_folder
 from lab.tools.why.terminal import show_caveats
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 
 def write_pod(folder, resources):

@@ -11,9 +11,9 @@ from lab import stages
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS
 from lab.results.store import Store
-from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, UNFIXED_TEXTS
 from tests.conftest import ROOT
+from tests.helpers.bundled_results import ship
 
 RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
 

@@ -15,8 +15,8 @@ from lab.cli.experiments import jobs, running
 from lab.cli.experiments.__main__ import main as check
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_INTERRUPTED, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, EXIT_USAGE, NodeError
-from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, UNFIXED_TEXTS
+from tests.helpers.bundled_results import ship
 
 NEW = "v1.37.2"
 

@@ -26,7 +26,7 @@ PIPE = None
 @pytest.fixture
 def folder(tmp_path, monkeypatch) -> Path:
     """The working directory: an experiment with steps and results of two versions."""
-    folder = Path(shutil.copytree(RELEASED / "e2b1922", tmp_path / "experiment"))
+    folder = Path(shutil.copytree(RELEASED / "0.2.0-a", tmp_path / "experiment"))
     monkeypatch.chdir(folder)
     return folder
 
@@ -179,7 +179,7 @@ WORDS = ["typo", '"typo"', "", "[]", "{}", "-1", "1e999", "null", "true", '"128M
 
 
 @settings(derandomize=True, max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-@given(name=st.sampled_from(["e2b1922", "80304d0", "80304d0-plain"]), random=st.randoms(use_true_random=True))
+@given(name=st.sampled_from(["0.2.0-a", "0.2.0-c", "0.2.0-c-plain"]), random=st.randoms(use_true_random=True))
 def test_randomly_damaged_files_never_keep_the_results_closed(tmp_path, capfd, name, random):
     with tempfile.TemporaryDirectory(dir=tmp_path) as parent:
         folder = Path(shutil.copytree(RELEASED / name, Path(parent, "experiment")))

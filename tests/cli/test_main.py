@@ -99,7 +99,7 @@ def test_new_overwrites_nothing(tmp_path, name, code):
 
 
 def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):
-    shutil.copy(ROOT / "tests/charts.yaml", tmp_path)
+    shutil.copy(ROOT / "tests/data/charts.yaml", tmp_path)
     (tmp_path / "a-link.yaml").symlink_to("nowhere")
     (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
     (tmp_path / "deep.json").write_text('{"a":' * 300 + "1" + "}" * 300)
@@ -121,7 +121,7 @@ def run_fresh(*argv):
 
 @pytest.mark.parametrize("command", ["scan", "why"])
 def test_scan_and_why_load_no_table_library(command):
-    out, modules = run_fresh(command, "tests/charts.yaml")
+    out, modules = run_fresh(command, "tests/data/charts.yaml")
     assert out
     assert not modules & {"pandas", "tabulate"}
 

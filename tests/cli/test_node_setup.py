@@ -183,7 +183,7 @@ def test_an_attempt_of_a_newer_revision_is_apart(machine, node, monkeypatch):
     assert APART not in read_summary()
 
 
-@pytest.mark.parametrize(("release", "has_services"), [("02cd1733", True), ("0a67a5e7", False)])
+@pytest.mark.parametrize(("release", "has_services"), [("0.4.0", True), ("0.2.0-d", False)])
 def test_the_raw_output_of_a_released_attempt_tells_its_node_setup(release, has_services):
     [attempt] = Store(ROOT / "tests/released" / release / "results").attempts(stage="steps")
     setup = node_setup.read(attempt)

@@ -12,7 +12,7 @@ import pytest
 from lab.tools.scan import formats
 from tests.cli.conftest import POD
 from tests.conftest import ROOT
-from tests.platform_helper import run_lab
+from tests.helpers.platforms import run_lab
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_a_new_experiment_has_the_same_bytes_everywhere(windows, tmp_path):
 
 
 def test_results_are_read_with_crlf_in_the_experiment(windows, tmp_path):
-    shutil.copytree(ROOT / "tests/released/e38f15d", tmp_path, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "tests/released/0.1.0-b", tmp_path, dirs_exist_ok=True)
     (tmp_path / "results/notes.md").write_text("あ ≥ 1\n", encoding="utf-8")
     run_lab("linux", "summary", cwd=tmp_path)
     expected = (tmp_path / "results/summary.md").read_bytes()

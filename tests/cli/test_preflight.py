@@ -21,8 +21,8 @@ from lab.cli.run_options import Flags
 from lab.nodes import preflight
 from lab.nodes.digitalocean.provider import TOKENS
 from lab.nodes.host import Deadline, wait_until
-from tests import platform_helper
 from tests.conftest import ROOT
+from tests.helpers import platforms
 from tests.nodes import cloud as mock
 
 ALLOW = ["--allow-from", "198.51.100.4"]
@@ -99,7 +99,7 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     # The firewall is never applied, so the cell waits and does not try SSH.
     cloud.firewall_delay = sys.maxsize
     argv = ["env", "--default-signal", sys.executable, "-m", "lab", *RUN, *ALLOW]
-    env = {**os.environ, **platform_helper.simulate("mac")}
+    env = {**os.environ, **platforms.simulate("mac")}
     with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, start_new_session=True) as lab:
         try:
             wait_until(
@@ -113,7 +113,7 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
 
 @pytest.mark.parametrize("system", ["mac", "windows"])
 def test_a_workflow_can_be_written_on_any_system(system):
-    assert "runs-on" in platform_helper.run_lab(system, "run", "--versions", "1.37", "--github")
+    assert "runs-on" in platforms.run_lab(system, "run", "--versions", "1.37", "--github")
 
 
 def test_only_the_job_that_builds_the_image_is_privileged(capfd):
@@ -123,7 +123,7 @@ def test_only_the_job_that_builds_the_image_is_privileged(capfd):
 
 
 def test_windows_has_no_nodes(cloud):
-    assert "nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
+    assert "nodes need Linux" in platforms.run_lab("windows", *RUN, *ALLOW, code=2)
     assert not cloud.calls
 
 

@@ -15,10 +15,10 @@ from lab.experiment import TEMPLATES
 from lab.report.ci import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
 from lab.results.store import Store
-from tests import bundled_results
 from tests.cli.test_run_command import RUN
 from tests.cli.test_run_report import fail_to_install
-from tests.git_helper import Repository
+from tests.helpers import bundled_results
+from tests.helpers.git import Repository
 
 BEFORE_THE_RELEASE = "2026-12-01T00:00:00.000+00:00"
 LATER = "2027-01-01T00:00:00.000+00:00"

@@ -27,9 +27,9 @@ from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.report.ci import REFERENCE_NOTE
 from lab.results.store import Store
-from tests.bundled_results import ship
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT
+from tests.helpers.bundled_results import ship
 
 VERSIONS = ("v1.37.1", "v1.37.2")
 SHIPPED_RUN = "20261226T085727Z-3cb5"

@@ -15,15 +15,15 @@ from tests.conftest import ROOT
 
 RELEASED = ROOT / "tests/released"
 FOLDERS = {
-    "f2e5ea6": "f2e5ea6",
-    "e38f15d": "e38f15d",
-    "e2b1922": "e2b1922-plain",
-    "80304d0": "80304d0-plain",
-    "0a67a5e7": "80304d0-plain",
-    "02cd1733": "80304d0-plain",
-    "784077fe": "80304d0-plain",
-    "a5d59e55": "a5d59e55",
-    "f0ac0366": "a5d59e55",
+    "0.1.0-a": "0.1.0-a",
+    "0.1.0-b": "0.1.0-b",
+    "0.2.0-a": "0.2.0-a-plain",
+    "0.2.0-c": "0.2.0-c-plain",
+    "0.2.0-d": "0.2.0-c-plain",
+    "0.4.0": "0.2.0-c-plain",
+    "0.7.1": "0.2.0-c-plain",
+    "0.8.0": "0.8.0",
+    "0.9.0": "0.8.0",
 }
 
 
@@ -44,7 +44,7 @@ def edit(path: Path, old: str, new: str) -> None:
 @pytest.fixture(params=[*FOLDERS, "another marker"])
 def folder(request, tmp_path, monkeypatch) -> Path:
     """An experiment with the summary of another release."""
-    folder = copy_experiment(FOLDERS.get(request.param, "80304d0-plain"), tmp_path)
+    folder = copy_experiment(FOLDERS.get(request.param, "0.2.0-c-plain"), tmp_path)
     if request.param in FOLDERS:
         shutil.copy(RELEASED / "summaries" / f"{request.param}.md", folder / "results/summary.md")
         return folder
@@ -99,7 +99,7 @@ def test_an_invalid_experiment_cannot_be_verified(folder, capfd):
     ("old", "new"), [("Our pods", "My pods"), (r"\Z", "More.\n"), (r"\n<!-- node lab .*\n", ""), (r"(?s).+", "Text.")]
 )
 def test_an_edited_summary_with_a_marker_fails(tmp_path, release, old, new):
-    folder = copy_experiment("80304d0-plain", tmp_path)
+    folder = copy_experiment("0.2.0-c-plain", tmp_path)
     assert main(["summary", str(folder)]) == EXIT_OK
     edit(folder / "results/summary.md", r"node lab \S+,", f"node lab {release},")
     assert check(folder) == EXIT_OK
@@ -109,14 +109,14 @@ def test_an_edited_summary_with_a_marker_fails(tmp_path, release, old, new):
 
 def test_the_digest_of_the_results_never_changes(tmp_path):
     """Summaries that users have committed contain it."""
-    folder = copy_experiment("80304d0-plain", tmp_path)
+    folder = copy_experiment("0.2.0-c-plain", tmp_path)
     assert main(["summary", str(folder)]) == EXIT_OK
     assert "results 49c657078fc2bfeb," in (folder / "results/summary.md").read_text()
 
 
 @pytest.mark.parametrize("release", [summary_check.__version__, "9.0.0"])
 def test_the_check_names_what_differs(tmp_path, capfd, release):
-    folder = copy_experiment("02cd1733-logs", tmp_path)
+    folder = copy_experiment("0.4.0-logs", tmp_path)
     assert main(["summary", str(folder)]) == EXIT_OK
     edit(folder / "results/summary.md", r"node lab \S+,", f"node lab {release},")
 

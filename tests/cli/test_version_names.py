@@ -9,8 +9,8 @@ from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
 from lab.kubernetes.releases import KUBERNETES_COMPONENTS
 from lab.results.store import Store
-from tests.bundled_results import ship
 from tests.cli.conftest import UNFIXED_TEXTS
+from tests.helpers.bundled_results import ship
 
 GATE = "MemoryQoS=true"
 OTHER_GATE = "KubeletPSI=false"

@@ -220,7 +220,7 @@ def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
 )
 def test_the_statuses_of_real_nodes(why, capture, expected):
     """Exit code 137 of an evicted or preempted container, or of the sidecar of a finished pod, is no incident."""
-    pods = json.loads((ROOT / "tests" / capture).read_text())["items"]
+    pods = json.loads((ROOT / "tests" / "data" / capture).read_text())["items"]
     kinds = {
         entry["pod"].removeprefix("Pod "): [problem["kind"] for problem in entry["problems"]]
         for entry in why(*pods, flags="--json")

@@ -60,7 +60,7 @@ def build_cloud_image(cache: Path, folder: Path) -> image.NodeImage:
 class BootingCloud(Cloud):
     """An account whose droplets are local nodes that cloud-init configures.
 
-    The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for tests/platforms/sitecustomize.py.
+    The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for tests/helpers/simulated_system/sitecustomize.py.
     """
 
     def __init__(self, folder: Path, disk: image.NodeImage, linux: Path, releases: Releases) -> None:

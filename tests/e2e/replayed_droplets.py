@@ -17,7 +17,7 @@ from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.digitalocean import firewall, provider, resources
 from lab.results.store import Store
 from lab.runner import attempt, monitor
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
 CPU_FROM = {"v1.34.12": "v1.35.12", "v1.37.1": "v1.38.0-rc.0"}
 """A droplet gets the CPU windows of a version that behaves alike, so that its numbers differ from its reference."""

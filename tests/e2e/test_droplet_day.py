@@ -16,12 +16,12 @@ from xml.etree import ElementTree
 import pytest
 
 from lab.cli.main import main
-from tests import bundled_results
 from tests.conftest import ROOT
 from tests.e2e.machines import publish_fake_k3s
-from tests.git_helper import Repository
+from tests.helpers import bundled_results
+from tests.helpers.git import Repository
+from tests.helpers.platforms import simulate
 from tests.nodes.cloud import TOKEN, Cloud, serving
-from tests.platform_helper import simulate
 
 VERSIONS = ("v1.34.12", "v1.37.1")
 LABELS = [f"{version}+k3s1" for version in VERSIONS]

@@ -19,8 +19,8 @@ from tests.cli.conftest import POD
 from tests.conftest import ROOT, require_version
 from tests.e2e.fake_control_plane import ControlPlane
 from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, build_cloud_image, publish_fake_k3s
+from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
-from tests.platform_helper import run_lab
 
 pytestmark = pytest.mark.e2e
 

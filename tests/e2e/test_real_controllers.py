@@ -21,9 +21,9 @@ from lab.workloads.watch.outcome import Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
 from tests.conftest import NEWEST
 from tests.e2e.generated_workloads import HELM_HOOK, generate, list_context, list_volumes
-from tests.engines import Engine
+from tests.helpers.engines import Engine
+from tests.helpers.manifests import load_workloads
 from tests.kubernetes.kept import build_pod, keep_cluster
-from tests.manifest_helper import load_workloads
 
 pytestmark = pytest.mark.e2e
 

@@ -15,8 +15,8 @@ from lab.nodes.local import processes
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.stages import select
-from tests.captures_helper import EXPERIMENT
 from tests.conftest import ROOT
+from tests.helpers.captures import EXPERIMENT
 
 pytestmark = pytest.mark.e2e
 

@@ -55,7 +55,7 @@ def test_a_copy_of_the_bundled_claims_needs_git(tmp_path):
 
 
 def test_legacy_attempts_of_the_bundled_experiment_survive_a_reinstall(bundled):
-    stored = Store(ROOT / "tests/released/e38f15d/results").attempts(stage="cpu")[0]
+    stored = Store(ROOT / "tests/released/0.1.0-b/results").attempts(stage="cpu")[0]
     attempt = replace(stored, files=())  # Like format 2, it has no verdict.json.
     file = history.read(bundled)
     assert find_prior_claims(attempt, file) == PriorClaims(file.select_digests("cpu", attempt.cell))

@@ -24,13 +24,13 @@ from lab.results.identity.compare import identify_plan
 from lab.stages import by_name
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.contract import Options
-from tests.captures_helper import EXPERIMENT, ROOT
-from tests.pod_strategies import pods
-from tests.raw_helper import read_raw
+from tests.helpers.captures import EXPERIMENT, ROOT
+from tests.helpers.pod_strategies import pods
+from tests.helpers.raw import read_raw
 
 PAIRS = [("ctl-burstable", "emp-burstable"), ("ctl-guaranteed", "emp-guaranteed"), ("cpu-ctl", "cpu-emp")]
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
-STAMPS = json.loads((ROOT / "tests" / "stamps.json").read_text())
+STAMPS = json.loads((ROOT / "tests" / "data" / "stamps.json").read_text())
 WEB = """\
 apiVersion: v1
 kind: Pod

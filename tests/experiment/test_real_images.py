@@ -19,7 +19,7 @@ from lab.tools.tryout.adhoc import build_experiment
 from lab.tools.tryout.sizing import measure_limits
 from lab.workloads.watch.stage import manifests
 from tests.conftest import ROOT
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 MANIFEST = ROOT / "tests" / "tools" / "tryout" / "real_images.yaml"
 

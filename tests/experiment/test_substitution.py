@@ -11,7 +11,7 @@ from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import HANDLER, TABLE, substitute
 from lab.tools.tryout.adhoc import build_experiment
 from tests.conftest import NEWEST, ROOT
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 AWKWARD = Path(__file__).with_name("awkward.yaml")
 

@@ -7,7 +7,7 @@ from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import HANDLER, ROWS, TABLE
 from lab.tools.tryout.adhoc import build_experiment
 from tests.experiment.test_substitution import AWKWARD
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 STORED_IDS = """
     running-state missing-image service-account priority-class runtime-class runtime-handler image-and-command defaults

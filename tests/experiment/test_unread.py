@@ -6,7 +6,7 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
 POD = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: app, image: app}]}}"
 

@@ -12,7 +12,7 @@ import bcrypt
 import pytest
 
 from lab.nodes.host import Deadline, wait_until
-from tests.image_helper import require_program
+from tests.helpers.images import require_program
 
 
 class Registry:

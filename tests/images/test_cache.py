@@ -12,7 +12,7 @@ from lab.core.model import UsageError
 from lab.images import cache, skopeo
 from lab.images.node import list_files
 from lab.images.reference import Reference
-from tests.image_helper import build_image, pack
+from tests.helpers.images import build_image, pack
 
 LOCAL = "lab.local/app:1"
 

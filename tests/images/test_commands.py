@@ -13,7 +13,7 @@ from lab.core.model import NodeError
 from lab.nodes.kernel_parameters import check_accepted
 from lab.nodes.local.provider import LocalProvider
 from tests.conftest import NEWEST
-from tests.image_helper import build_shell_image
+from tests.helpers.images import build_shell_image
 
 REAL = "[node]\nreal_images = true\n"
 CLAIM = """\

@@ -11,7 +11,7 @@ from pathlib import Path
 from lab.core.model import CommandError
 from lab.kubernetes.releases import Binaries
 from lab.nodes.host import Completed
-from tests.captures_helper import load
+from tests.helpers.captures import load
 
 FACTS = load("v1.37.1", "class")["node-facts.txt"]
 KUBELET_CONFIGS = {

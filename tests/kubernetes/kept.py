@@ -13,7 +13,7 @@ import pytest
 from lab.kubernetes.releases import KNOWN
 from lab.nodes.host import Deadline, wait_until
 from tests.conftest import ARTIFACTS, NEWEST, NO_BINARIES, USER_CACHE
-from tests.engines import Engine
+from tests.helpers.engines import Engine
 from tests.kubernetes.conftest import PATIENCE_S
 
 IMAGE = "lab.local/busybox:1"

@@ -23,7 +23,7 @@ from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
 from lab.kubernetes.releases import Releases
 from lab.nodes.contract import Node
 from lab.nodes.local import processes
-from tests.captures_helper import EXPERIMENT
+from tests.helpers.captures import EXPERIMENT
 from tests.kubernetes.fake_machine import FakeApi, FakeMachine, get_binaries
 
 UPSTREAM = Cell(distro="upstream", version="v1.37.1")

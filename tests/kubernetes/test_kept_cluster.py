@@ -12,7 +12,7 @@ from lab.kubernetes.api import Api
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local.network import NODE_ADDRESS
 from lab.rules.quantities import parse_quantity
-from tests.image_helper import build_shell_image
+from tests.helpers.images import build_shell_image
 from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import build_pod, build_service, keep_cluster
 

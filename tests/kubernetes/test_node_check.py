@@ -16,7 +16,7 @@ from lab.kubernetes import node_check
 from lab.nodes import journal
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.local import processes
-from tests.captures_helper import EXPERIMENT, cell_of, load
+from tests.helpers.captures import EXPERIMENT, cell_of, load
 from tests.kubernetes.conftest import PATIENCE_S
 
 NO_STORAGE = "/run/systemd/journald.conf.d/zz-no-storage.conf"

@@ -8,7 +8,7 @@ import pytest
 
 from lab.core.model import ParseError
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts, split_sections
-from tests.captures_helper import load, versions
+from tests.helpers.captures import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]
 NEEDED = ["kernel", "cpus", "memory-kib", "cgroup-type", "containerd", "runc", "kubelet", "kubelet-sha256"]

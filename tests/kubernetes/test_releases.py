@@ -21,7 +21,7 @@ from lab.kubernetes import Kubernetes, build, k3s
 from lab.kubernetes.download import ChecksumError
 from lab.kubernetes.export import export_binaries
 from lab.kubernetes.releases import COREDNS, ETCD, KNOWN, KUBERNETES, KUBERNETES_COMPONENTS, Releases, find_version
-from tests.image_helper import pack
+from tests.helpers.images import pack
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from lab.core.model import ParseError
 from lab.kubernetes.status import read_status
 from tests.conftest import ROOT
 
-CAPTURES = ROOT / "tests" / "captures" / "timeline"
+CAPTURES = ROOT / "tests" / "data" / "captures" / "timeline"
 
 
 def load_pods():

@@ -11,7 +11,7 @@ from lab.kubernetes import readback
 from lab.kubernetes.api import Api
 from lab.kubernetes.pki import Pki
 from lab.nodes.host import LocalHost
-from tests.image_helper import require_program
+from tests.helpers.images import require_program
 
 
 class Handler(BaseHTTPRequestHandler):

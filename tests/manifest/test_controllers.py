@@ -7,7 +7,7 @@ import pytest
 
 from lab.manifest.pods import build_from_template, build_pod
 from lab.tools.tryout.adhoc import build_experiment
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 NAME = {"fieldRef": {"fieldPath": "metadata.name"}}

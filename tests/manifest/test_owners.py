@@ -6,7 +6,7 @@ import yaml
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.workloads import SERVICE
 from lab.workloads.watch.expectations import Peers, read_expectations
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 LABELS = {"app": "web"}
 TEMPLATE = {"metadata": {"labels": LABELS}, "spec": {"containers": [{"name": "app", "image": "app"}]}}

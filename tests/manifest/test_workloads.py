@@ -21,11 +21,11 @@ from lab.stages.common.startup import explain_stuck
 from lab.tools.tryout.sizing import size_node
 from lab.tools.why import computing as why
 from lab.tools.why import tree
-from tests import reaper
 from tests.conftest import ROOT
-from tests.manifest_helper import load_workloads, parse_workloads
+from tests.helpers import reaper
+from tests.helpers.manifests import load_workloads, parse_workloads
 
-CHARTS = ROOT / "tests" / "charts.yaml"
+CHARTS = ROOT / "tests" / "data" / "charts.yaml"
 
 
 def test_every_pod_template_is_found():
@@ -114,7 +114,7 @@ def test_500m_gives_cpu_weight_20_for_the_pod_and_59_for_its_container():
 
 
 def test_why_matches_a_real_node_for_pods_of_every_shape():
-    folder = ROOT / "tests" / "captures" / "shapes"
+    folder = ROOT / "tests" / "data" / "captures" / "shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
     facts = parse_node_facts(raw["node-facts.txt"])
     node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))

@@ -8,7 +8,7 @@ from lab.observe.engine import Engine
 from lab.observe.timeline import Event, Kind
 from lab.workloads.steps.stage import STAGE as STEPS
 from lab.workloads.watch import stage
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.raw import edit_pod, read_raw
 
 TIMEOUT = 'Liveness probe failed: command timed out: "true" timed out after 1s'
 NO_IPV6 = "httpd: socket: Address family not supported by protocol"
@@ -48,7 +48,7 @@ def test_a_crash_on_an_outdated_kernel_is_explained(lacks, exit_code, is_named):
 
 
 def test_the_watch_stage_names_it_next_to_the_failure():
-    raw = dict(read_raw("tests/captures/watch/raw"))
+    raw = dict(read_raw("tests/data/captures/watch/raw"))
     message = {"status.containerStatuses.0.lastState.terminated.message": "perf: Function not implemented"}
     edit_pod(raw, "pods-1.json", "restarted-2", message)
     pods = stage.parse(raw).runs[0]
@@ -58,7 +58,7 @@ def test_the_watch_stage_names_it_next_to_the_failure():
 
 @pytest.mark.parametrize(("limit", "is_named"), [("20m", True), ("2", False)])
 def test_the_steps_stage_names_it_next_to_a_failed_probe(limit, is_named):
-    raw = dict(read_raw("tests/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw"))
+    raw = dict(read_raw("tests/data/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw"))
     pod_lists = [name for name in raw if name.endswith("-pods.json")]
     for file in pod_lists:
         for pod in json.loads(raw[file])["items"]:
@@ -69,7 +69,7 @@ def test_the_steps_stage_names_it_next_to_a_failed_probe(limit, is_named):
 
 def list_watch_remarks(process, *, parameter="", args=()):
     """Return the remarks on the OOM-killed pod of the capture, if the kernel names this process as its victim."""
-    raw = dict(read_raw("tests/captures/watch/raw"))
+    raw = dict(read_raw("tests/data/captures/watch/raw"))
     raw["node-facts.txt"] = raw["node-facts.txt"].replace("== cmdline\n", f"== cmdline\n{parameter} ")
     edit_pod(raw, "pods-1.json", "oom-4", {"spec.containers.0.args": list(args)})
     (pod,) = [item for item in json.loads(raw["pods-1.json"])["items"] if item["metadata"]["name"] == "oom-4"]
@@ -95,7 +95,7 @@ def test_it_is_not_named_where_the_kernel_cannot_be_the_cause():
 
 
 def test_the_steps_stage_names_the_kernel_parameter():
-    raw = dict(read_raw("tests/captures/steps"))
+    raw = dict(read_raw("tests/data/captures/steps"))
     assert "JVM" not in str(STEPS.notes(STEPS.parse(raw), {}))
     raw["1-kernel.log"] = raw["1-kernel.log"].replace("task=dd,", "task=java,")
     assert "cgroup_v1_proc=true" in str(STEPS.notes(STEPS.parse(raw), {}))

@@ -6,7 +6,7 @@ import pytest
 
 from lab.core.model import ParseError
 from lab.observe.kubelet_log import parse_events
-from tests.captures_helper import load, versions
+from tests.helpers.captures import load, versions
 
 HEAD = "1796024550.5 node kubelet[454]: I1130 07:42:30.5     454 eviction_manager.go:418] ".replace(".5", ".500000")
 RANKED = HEAD + '"Eviction manager: pods ranked for eviction" pods=["lab/a","lab/b"]'

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from lab.experiment.masking import Masker
 from lab.observe.timeline import Evidence, Timeline
-from tests.raw_helper import read_raw
+from tests.helpers.raw import read_raw
 
-CAPTURES = {name: read_raw(f"tests/captures/{name}/raw") for name in ("watch", "life")}
+CAPTURES = {name: read_raw(f"tests/data/captures/{name}/raw") for name in ("watch", "life")}
 MESSAGES = sorted({item["message"] for raw in CAPTURES.values() for item in json.loads(raw["events-1.json"])["items"]})
 WORDS = sorted({word for message in MESSAGES for word in re.findall(r"\w{4,}", message)})
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from lab.core.model import ParseError
 from lab.observe.starvation import LOAD_FILE, Cause, Waits
-from tests.load_helper import format_load, sample_idle_node, sample_machine
+from tests.helpers.load import format_load, sample_idle_node, sample_machine
 
 
 def read(records, **header):

@@ -4,7 +4,7 @@ import pytest
 
 from lab.observe.starvation import LOAD_FILE, Waits
 from lab.observe.steal_advice import PROVIDER
-from tests.load_helper import format_load
+from tests.helpers.load import format_load
 
 
 @pytest.mark.parametrize(

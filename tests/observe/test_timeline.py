@@ -10,15 +10,15 @@ import pytest
 
 from lab.core.model import ParseError
 from lab.observe.timeline import Evidence, Kind, Timeline
-from tests.captures_helper import cut, edit_json, edit_text
-from tests.raw_helper import ABSENT, edit_pod, read_raw
+from tests.helpers.captures import cut, edit_json, edit_text
+from tests.helpers.raw import ABSENT, edit_pod, read_raw
 
 STATUS = "status.containerStatuses.0"
 SIDECAR_STATUS = "status.initContainerStatuses.1"
 FOLDERS = {
-    "timeline": "tests/captures/timeline",
-    "steps": "tests/captures/steps",
-    "resize": "tests/captures/resize/raw",
+    "timeline": "tests/data/captures/timeline",
+    "steps": "tests/data/captures/steps",
+    "resize": "tests/data/captures/resize/raw",
     "oom": "experiments/one-process-too-many/results/_reference/upstream-v1.37.1/steps/0001/raw",
     "pressure": "experiments/pressure/results/_reference/upstream-v1.37.1/steps/0001/raw",
 }
@@ -26,7 +26,7 @@ FOLDERS = {
 
 def load(capture):
     if capture == "watch":
-        raw = read_raw("tests/captures/watch/raw")
+        raw = read_raw("tests/data/captures/watch/raw")
         return {f"1-{name}.json": raw[f"{name}-1.json"] for name in ("pods", "events")}
     return read_raw(FOLDERS[capture])
 

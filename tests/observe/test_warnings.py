@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.observe.warnings import list_pod_warnings
-from tests.captures_helper import ROOT, load
+from tests.helpers.captures import ROOT, load
 
 KEYS = st.sampled_from(["items", "involvedObject", "spec", "containers", "status", "message", "metadata", "name"])
 ANY_JSON = st.recursive(
@@ -15,7 +15,7 @@ ANY_JSON = st.recursive(
 
 
 def test_the_message_of_an_eviction_is_whole():
-    warnings = list_pod_warnings({"8-pods.json": (ROOT / "tests/captures/steps/8-pods.json").read_text()})
+    warnings = list_pod_warnings({"8-pods.json": (ROOT / "tests/data/captures/steps/8-pods.json").read_text()})
     assert any("The node was low on resource: memory" in text and "request is" in text for text in warnings)
 
 

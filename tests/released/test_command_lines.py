@@ -13,7 +13,7 @@ from lab.cli.main import COMMANDS, main
 from lab.core.model import EXIT_OK, EXIT_USAGE
 from tests.conftest import ROOT
 
-F2E5EA6 = """\
+RELEASE_0_1_0_A = """\
 lab -v run --versions v1.36.3
 lab diff 20261130T075350Z-7487 results
 lab diff old/results results
@@ -58,7 +58,7 @@ lab summary --html-file page.html
 lab summary --junit claims.xml
 lab verify
 """
-E38F15D = """\
+RELEASE_0_1_0_B = """\
 lab diff 1.36 1.37 -o markdown
 lab diff results/published.toml results
 lab export results.csv
@@ -79,7 +79,7 @@ lab summary --add cells/1 --html page.html
 lab try web.yaml --live
 lab try web.yaml --versions 1.36,1.37
 """
-RELEASE_0A67A5E7 = """\
+RELEASE_0_2_0_D = """\
 lab bisect my-question v1.34.4 v1.37.2
 lab cure
 lab cure --beta
@@ -128,7 +128,7 @@ lab why apps/ jobs.yaml
 lab why web.yaml
 lab why web.yaml --details
 """
-RELEASE_02CD1733 = """\
+RELEASE_0_4_0 = """\
 lab plan my-question --versions 1.37
 lab run my-question --versions 1.37 --github
 lab scan . --render
@@ -138,7 +138,7 @@ lab try app.yaml --real-images --duration 120 --image-archive app:1=app.tar
 lab try examples/cache.yaml --real-images --find-limit
 lab try web.yaml --keep --node-memory 2Gi --image-archive web:1=web.tar
 """
-RELEASE_784077FE = """\
+RELEASE_0_7_1 = """\
 lab fetch 1.37 --to lab-artifacts
 lab plan --versions 1.36,1.37 --provider digitalocean
 lab plan --versions 1.37 --distro k3s --provider local
@@ -168,7 +168,9 @@ lab run my-question --versions 1.37 --path PodLevelResources=on,off,on --provide
 lab run my-question --versions 1.37 --quick --provider local
 lab scan --helm CHART -f FILE
 """
-DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE + RELEASE_0_8_0 + RELEASE_0_9_0
+DOCUMENTED = (
+    RELEASE_0_1_0_A + RELEASE_0_1_0_B + RELEASE_0_2_0_D + RELEASE_0_4_0 + RELEASE_0_7_1 + RELEASE_0_8_0 + RELEASE_0_9_0
+)
 GONE = """\
 lab demo
 lab diff results article --html diff.html
@@ -237,5 +239,5 @@ def test_earlier_options_keep_their_meaning(received_args):
 
 
 def test_analyses_as_sarif_are_written_as_in_the_documented_ci_job(capfd):
-    assert main(["scan", "--sarif", str(ROOT / "tests" / "charts.yaml")]) in (0, 1)
+    assert main(["scan", "--sarif", str(ROOT / "tests" / "data" / "charts.yaml")]) in (0, 1)
     assert json.loads(capfd.readouterr().out)["version"] == "2.1.0"

@@ -26,7 +26,7 @@ def read_verdicts(folder):
 
 
 def test_only_the_claim_about_a_full_tail_has_a_warning(tmp_path):
-    judgements = read_verdicts(copy("02cd1733-logs", tmp_path))
+    judgements = read_verdicts(copy("0.4.0-logs", tmp_path))
 
     assert [claim for claim, judgement in judgements.items() if "log_tail is full" in judgement.warning] == [
         "no-error-in-50"
@@ -38,7 +38,7 @@ def test_only_the_claim_about_a_full_tail_has_a_warning(tmp_path):
     [("seq 49", "seq 48", "HELD"), ("MODE: fast", "MODE: slow", "UNKNOWN"), ("name: settings}\ndata", "[", "UNKNOWN")],
 )
 def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_path, old, new, verdict):
-    folder = copy("02cd1733-logs", tmp_path)
+    folder = copy("0.4.0-logs", tmp_path)
     [file] = [path for path in folder.glob("manifests/*.yaml") if old in path.read_text()]
     file.write_text(file.read_text().replace(old, new))
 
@@ -46,7 +46,7 @@ def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_p
 
 
 def test_an_imported_attempt_keeps_the_rules_of_its_release(tmp_path):
-    folder = copy("02cd1733-logs", tmp_path)
+    folder = copy("0.4.0-logs", tmp_path)
     before = read_verdicts(folder)
     [attempt] = Store((folder / "results").rename(tmp_path / "other")).attempts()
 
@@ -65,12 +65,12 @@ def test_a_full_tail_is_the_whole_log_only_if_no_line_precedes_it(first, is_cut)
 
 
 def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):
-    assert main(["summary", "--check", str(copy("80304d0-after", tmp_path))]) == 0
+    assert main(["summary", "--check", str(copy("0.2.0-c-after", tmp_path))]) == 0
 
 
 def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
     folder = Path(shutil.copytree(ROOT / "experiments/ephemeral-storage", tmp_path / "experiment"))
-    attempt = Store(ROOT / "tests/captures/earlier/ephemeral-storage").attempts(stage="steps")[0]
+    attempt = Store(ROOT / "tests/data/captures/earlier/ephemeral-storage").attempts(stage="steps")[0]
     restarts = "steps.above.pods['size-limit'].restarts"
     conditions = f"when: 'True'\npredict: {restarts} == 1\nfalsify: {restarts} != 1"
     (folder / "CLAIM.md").write_text(f"```yaml\nid: once\nstage: steps\ntitle: T\n{conditions}\n```\n")

@@ -81,7 +81,7 @@ def test_an_untouched_folder_is_current(folder, capfd):
 
 
 def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
-    folder = Path(__file__).parent / "0a67a5e7"
+    folder = Path(__file__).parent / "0.2.0-d"
     experiment = Experiment.load(folder)
     attempts = {attempt.stage: attempt for attempt in Store(folder / "results").attempts()}
     names = {"delete", "after"}
@@ -94,7 +94,7 @@ def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
 
 
 def test_pods_that_ran_without_a_token_are_of_an_earlier_release_and_not_edited(tmp_path):
-    folder = Path(shutil.copytree(Path(__file__).parent / "02cd1733", tmp_path / "experiment"))
+    folder = Path(shutil.copytree(Path(__file__).parent / "0.4.0", tmp_path / "experiment"))
     with (folder / "manifests/cases.toml").open("a") as cases:
         cases.write("# A comment changes no pod.\n")
     experiment = Experiment.load(folder)

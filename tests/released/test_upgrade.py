@@ -12,10 +12,11 @@ import pytest
 
 from lab.cli.main import main
 from lab.results.store import Store
-from tests import bundled_results
 from tests.conftest import ROOT
+from tests.helpers import bundled_results
 
-EARLIER = ("784077fe", "a5d59e55", "f0ac0366")
+EARLIER = {"0.7.1": "784077fe", "0.8.0": "a5d59e55", "0.9.0": "f0ac0366"}
+"""The commit of each release."""
 RUN = "20261227T000000Z-0000"
 """Newer than the runs of some of these releases, and older than those of others."""
 ENVIRONMENT = {
@@ -44,7 +45,7 @@ def run_shell(script, folder):
 @pytest.fixture(params=EARLIER)
 def clone(tmp_path, request):
     """A clone of an earlier release. Its origin has the current commit."""
-    release_before = request.param
+    release_before = EARLIER[request.param]
     argv = ["git", "cat-file", "-e", release_before]
     if subprocess.run(argv, cwd=ROOT, env=ENVIRONMENT, capture_output=True).returncode:
         pytest.skip("needs the Git history")

@@ -15,8 +15,8 @@ from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
 from lab.report.selection import group_attempts, select
 from lab.results.reading import read_all
-from tests import bundled_results
 from tests.conftest import ROOT
+from tests.helpers import bundled_results
 
 AFFECTED = "1.34 to 1.36;\n1.37, fix off"
 EXPERIMENT = Experiment.load(ROOT)

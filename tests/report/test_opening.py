@@ -12,8 +12,8 @@ from lab.report.analysis import build_analyses, format_answer
 from lab.report.opening import format_opening
 from lab.report.selection import group_attempts
 from lab.results.reading import read_all
-from tests import bundled_results
 from tests.conftest import ROOT
+from tests.helpers import bundled_results
 
 EXPERIMENT = Experiment.load(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")

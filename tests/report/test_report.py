@@ -1,6 +1,6 @@
 """Reports: only comparable attempts share a table, only measured values are stated, and numbers link to their source.
 
-The attempts are built from real raw output (``tests/captures``).
+The attempts are built from real raw output (``tests/data/captures``).
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
 from lab.terminal import console
 from lab.workloads.steps.values import SHUTDOWN
-from tests import bundled_results
-from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
+from tests.helpers import bundled_results
+from tests.helpers.captures import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}
 

@@ -10,7 +10,7 @@ from lab.claims.language import Effect
 from lab.report.result_line import describe_result
 from lab.results.reading import Reading
 from lab.stages import by_name
-from tests.captures_helper import cell_of, claims, load
+from tests.helpers.captures import cell_of, claims, load
 
 OLD = "v1.34.12"
 NEW = "v1.37.1"

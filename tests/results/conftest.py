@@ -1,1 +1,1 @@
-from tests.git_helper import repository  # noqa: F401
+from tests.helpers.git import repository  # noqa: F401

@@ -8,7 +8,7 @@ from lab.core.model import ResultsError
 from lab.results.choice import choose, format_attempt, require_same_inputs
 from lab.results.importing import count_offers, plan_import, store_offers
 from lab.results.store import Store
-from tests.captures_helper import claims
+from tests.helpers.captures import claims
 from tests.results.test_identity import EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
 
 SHIPPED_RUN = "20261226T085727Z-3cb5"

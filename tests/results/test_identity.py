@@ -25,7 +25,7 @@ from lab.runner.plan import Plan
 from lab.runner.schedule import compare_chosen, select_pending
 from lab.stages import by_name
 from lab.stages.common.contract import Options
-from tests.captures_helper import ROOT, cell_of, load
+from tests.helpers.captures import ROOT, cell_of, load
 
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
 CLASS = by_name["class"]
@@ -258,8 +258,8 @@ def test_edited_steps_make_an_attempt_outdated(make_lab, has_plan):
 @pytest.fixture
 def released(tmp_path):
     """Real attempts of one experiment in format 2 and format 3. The two releases rendered web.yaml differently."""
-    shutil.copytree(ROOT / "tests/released/e2b1922-plain/manifests", tmp_path / "manifests")
-    stores = (Store(ROOT / "tests/released" / name / "results") for name in ("e2b1922-plain", "80304d0-plain"))
+    shutil.copytree(ROOT / "tests/released/0.2.0-a-plain/manifests", tmp_path / "manifests")
+    stores = (Store(ROOT / "tests/released" / name / "results") for name in ("0.2.0-a-plain", "0.2.0-c-plain"))
     return [store.attempts(stage="class")[0] for store in stores]
 
 
@@ -375,7 +375,7 @@ WITHOUT_IDENTITY = {
     "manifest/db": "859c65d9193c6fc6da932f0b55de73dddf12695974fce202f632771b4acdb503",
     "manifest/shard": "654bfdbdb610ae36461789decff2ba38d61744cfac0ed7ee8725ba2bbb4a2dba",
 }
-"""The stamp that release 0a67a5e7 gives WORKLOADS."""
+"""The stamp that release 0.2.0-d gives WORKLOADS."""
 
 
 @pytest.mark.parametrize("sources", ["unchanged", "commented", "not recorded", "format 2"])

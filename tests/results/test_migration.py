@@ -14,7 +14,7 @@ from lab.results.store import Store, hash_file
 from tests.conftest import ROOT
 
 RELEASED = ROOT / "tests/released"
-CLAIMS = (RELEASED / "e2b1922/CLAIM.md").read_text()
+CLAIMS = (RELEASED / "0.2.0-a/CLAIM.md").read_text()
 EDITED = re.sub(r"(?m)^([ -]*id: )", r"\1new-", CLAIMS)
 BEFORE = 1_000_000_000
 AFTER = 4_000_000_000
@@ -23,7 +23,7 @@ AFTER = 4_000_000_000
 @pytest.fixture
 def legacy(repository, monkeypatch):
     """Format 2 attempts in the current folder, a repository without commits."""
-    shutil.copytree(RELEASED / "e2b1922", repository.folder, dirs_exist_ok=True)
+    shutil.copytree(RELEASED / "0.2.0-a", repository.folder, dirs_exist_ok=True)
     monkeypatch.chdir(repository.folder)
     return repository
 
@@ -155,7 +155,7 @@ def test_a_damaged_sidecar_is_reported(legacy, summarize, capfd, text):
     ],
 )
 def test_stored_verdicts_are_evidence_unless_their_claims_were_late(tmp_path, summarize, reason, expected):
-    folder = shutil.copytree(RELEASED / "f2e5ea6", tmp_path / "copy")
+    folder = shutil.copytree(RELEASED / "0.1.0-a", tmp_path / "copy")
     for attempt in Store(folder / "results").attempts():
         judgements = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
         rewrite(

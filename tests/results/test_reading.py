@@ -10,7 +10,7 @@ from lab.claims.history import ClaimFile
 from lab.core.model import Environment, Judgement, Stamp, Verdict
 from lab.results.reading import read
 from lab.results.store import Store
-from tests.captures_helper import ROOT, cell_of, claims, load
+from tests.helpers.captures import ROOT, cell_of, claims, load
 
 
 @pytest.fixture

@@ -18,9 +18,9 @@ from lab.results.reading import read
 from lab.results.reference import is_in_folder, read_shipped_runs
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
-from tests import bundled_results
 from tests.conftest import ROOT
-from tests.git_helper import Repository
+from tests.helpers import bundled_results
+from tests.helpers.git import Repository
 
 EXPERIMENTS = [
     path.parent.parent for path in [ROOT / "results" / "summary.md", *ROOT.glob("experiments/*/results/summary.md")]

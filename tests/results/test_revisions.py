@@ -42,11 +42,11 @@ def measure_steps(lab, cell, release, pods=(), day=1):
 
 def measure_without_settings(lab, cell, stage, release, **changes):
     stamp = Stamp(inputs=identify_plan(lab.compute_stamp(stage, cell, Options()), {}).stamp.inputs)
-    extra = {SOURCES: lab.experiment.source_digest} if release == "0a67a5e7" else {}
+    extra = {SOURCES: lab.experiment.source_digest} if release == "0.2.0-d" else {}
     return measure(lab, cell, stage=stage, stamp=stamp, extra=extra, **changes)
 
 
-@pytest.mark.parametrize("release", ["80304d0", "0a67a5e7", "this one"])
+@pytest.mark.parametrize("release", ["0.2.0-c", "0.2.0-d", "this one"])
 @pytest.mark.parametrize(
     ("steps", "grace_s", "change"),
     [(DELETE, 45, "delete"), (DELETE, 1, ""), (DELETE, None, ""), (START, 45, ""), (AFTER, None, "after")],
@@ -59,7 +59,7 @@ def test_only_an_attempt_that_a_change_affects_gets_its_own_table(make_lab, tmp_
     groups = select_stored(lab).groups
 
     assert list_changes(old, lab.experiment) == ()
-    if change and release == "80304d0":
+    if change and release == "0.2.0-c":
         assert [list_places(group.attempts) for group in groups] == [[new.place], [old.place]]
         assert f"`{change}`" in build_analyses(groups, (), lab.experiment)[1].describe_release()
         assert len({group.comparisons["steps"].format_inputs(group.attempts[0]) for group in groups}) == 2
@@ -69,14 +69,14 @@ def test_only_an_attempt_that_a_change_affects_gets_its_own_table(make_lab, tmp_
 
 def test_the_measured_grace_period_counts_after_the_manifest_was_edited(make_lab, tmp_path):
     pod = write_pod(tmp_path, terminationGracePeriodSeconds=45)
-    old = measure_steps(make_lab(DELETE), OLD, "80304d0", [pod])
+    old = measure_steps(make_lab(DELETE), OLD, "0.2.0-c", [pod])
     write_pod(tmp_path)
     assert [change.name for change in identify(old, make_lab(DELETE).experiment).missed_changes] == ["delete"]
 
 
 def test_swapping_the_baseline_of_stored_cpu_results_is_a_change(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
-    attempt = Store(ROOT / "tests/released/e38f15d/results").attempts(stage="cpu")[0]
+    attempt = Store(ROOT / "tests/released/0.1.0-b/results").attempts(stage="cpu")[0]
     assert list_changes(attempt, Experiment.load(tmp_path)) == ()
     file = tmp_path / "manifests/cases.toml"
     file.write_text(file.read_text().replace('["cpu-ctl", "cpu-emp"]', '["cpu-emp", "cpu-ctl"]'))
@@ -91,13 +91,13 @@ def test_the_snapshots_tell_whether_a_pod_was_static(make_lab, was_static, is_st
 
     mirror = {"name": "web-node", "annotations": {"kubernetes.io/config.mirror": "hash"}}
     pod = {"metadata": mirror if was_static else {"name": "web"}}
-    old = measure_steps(make(was_static), OLD, "0a67a5e7", [pod])
+    old = measure_steps(make(was_static), OLD, "0.2.0-d", [pod])
     assert list_changes(old, make(is_static).experiment) == (() if was_static == is_static else ("cases/web.static",))
 
 
 def test_an_unknown_setting_does_not_keep_an_attempt_from_sharing_a_table_after_an_edit(make_lab):
     lab = make_lab()
-    measure_without_settings(lab, OLD, by_name["class"], "0a67a5e7")
+    measure_without_settings(lab, OLD, by_name["class"], "0.2.0-d")
     measure(lab, NEW)
     (group,) = select_stored(make_lab(WEB + "[cases.added]")).groups
     assert "manifest/added" in group.comparisons["class"].changes
@@ -108,7 +108,7 @@ def test_attempts_with_different_baselines_never_share_a_table(make_lab):
         return make_lab(f"{WEB}[cases.db]\n[stages.cpu]\ncompare = {json.dumps(compare)}")
 
     raw = {"plan.json": json.dumps({"compare": ["web", "db"]})}
-    measure_without_settings(make("web", "db"), OLD, by_name["cpu"], "0a67a5e7", raw=raw)
+    measure_without_settings(make("web", "db"), OLD, by_name["cpu"], "0.2.0-d", raw=raw)
     measure(make("db", "web"), NEW, stage=by_name["cpu"])
     with pytest.raises(ResultsError, match=r"stages/cpu\.compare"):
         select_stored(make("db", "web"))

@@ -37,11 +37,17 @@ from lab.rules.overhead import apply_overhead
 from lab.rules.validation import find_resource_errors, find_validation_errors
 from lab.rules.versions import CHECKED_MINORS
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
-from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
-from tests.manifest_helper import parse_workloads
-from tests.pod_samples import CONSTRAINTS, POD_LEVEL_CONSTRAINTS, RUNTIME_CLASSES, sample_pod_level_spec, sample_spec
-from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
+from tests.helpers import pod_shapes
+from tests.helpers.manifests import parse_workloads
+from tests.helpers.pod_samples import (
+    CONSTRAINTS,
+    POD_LEVEL_CONSTRAINTS,
+    RUNTIME_CLASSES,
+    sample_pod_level_spec,
+    sample_spec,
+)
+from tests.helpers.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 
 SHARE = 200
 ALL = 500

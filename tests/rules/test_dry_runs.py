@@ -14,7 +14,7 @@ from lab.core.model import UsageError
 from lab.stages.common import admission
 from lab.stages.common.quota_trial import sort_by_turn
 from lab.tools.tryout import adhoc
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 from tests.rules.test_api_servers import server  # noqa: F401
 
 SPELLINGS = (

@@ -13,7 +13,15 @@ from hypothesis import strategies as st
 from lab.rules.defaults import PodLevelDefaults, apply_defaults
 from lab.rules.qos import Behaviour, classify
 from lab.rules.quantities import parse_quantity
-from tests.pod_strategies import EMPTY_BLOCKS, LIMIT_RANGES, NO_BLOCK, SHAPES, format_quantity, limit_range, pods
+from tests.helpers.pod_strategies import (
+    EMPTY_BLOCKS,
+    LIMIT_RANGES,
+    NO_BLOCK,
+    SHAPES,
+    format_quantity,
+    limit_range,
+    pods,
+)
 
 CLASSES = {"BestEffort", "Burstable", "Guaranteed"}
 LENIENT = (Behaviour.BEFORE_1_34, Behaviour.FIXED, Behaviour.FIXED_EARLY_DEFAULTS, Behaviour.SINCE_1_38)

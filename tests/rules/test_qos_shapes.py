@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from lab.rules.qos import classify
-from tests.pod_shapes import BEHAVIOURS, BY_HAND, SHAPES
+from tests.helpers.pod_shapes import BEHAVIOURS, BY_HAND, SHAPES
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=lambda shape: shape.name)

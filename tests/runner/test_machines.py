@@ -18,7 +18,7 @@ from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environme
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
 from lab.runner import machines
-from tests.captures_helper import claims
+from tests.helpers.captures import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
 

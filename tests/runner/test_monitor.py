@@ -18,7 +18,7 @@ from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
 from lab.stages.common import load_log
 from lab.stages.common.load_log import LoadLog
-from tests.load_helper import sample_idle_node
+from tests.helpers.load import sample_idle_node
 
 
 def build_context():

@@ -50,7 +50,7 @@ from lab.runner.run import run_batches
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from lab.tools.tryout import adhoc
-from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
+from tests.helpers.captures import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD = cell_of("v1.34.12")
 NEW = cell_of("v1.37.1")

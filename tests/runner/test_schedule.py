@@ -10,7 +10,7 @@ from lab.nodes.local.load import sum_cpu_times
 from lab.runner import cores, schedule
 from lab.runner.estimate import estimate_duration
 from lab.stages import by_name
-from tests.captures_helper import cell_of
+from tests.helpers.captures import cell_of
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
 
 THREE = (OLD, cell_of("v1.36.5"), NEW)

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
 SCRIPTS = ROOT / "node-scripts"
 NAMES = [path.stem for path in sorted(SCRIPTS.glob("*.py"))]

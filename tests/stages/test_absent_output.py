@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.claims.judge import PROBLEM
-from tests.captures_helper import judged, load
+from tests.helpers.captures import judged, load
 
 VERSION = "v1.34.12"
 CAUSE = "the node is under memory pressure"

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from lab.stages import qos_class
-from tests.captures_helper import (
+from tests.helpers.captures import (
     Mutant,
     Raw,
     Record,

@@ -9,7 +9,7 @@ import pytest
 
 from lab.observe.node import list_mismatches
 from lab.stages import kernel
-from tests.captures_helper import (
+from tests.helpers.captures import (
     EXPERIMENT,
     Mutant,
     Raw,

@@ -9,9 +9,9 @@ import pytest
 from lab.experiment import Experiment
 from lab.observe.node import parse_snapshot
 from lab.stages import kernel
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
-FOLDER = ROOT / "tests" / "captures" / "shapes"
+FOLDER = ROOT / "tests" / "data" / "captures" / "shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
 SNAPSHOT = parse_snapshot(RAW)
 PODS = kernel.STAGE.view(SNAPSHOT)["pods"]

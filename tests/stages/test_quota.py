@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.stages import quota
-from tests.captures_helper import (
+from tests.helpers.captures import (
     Mutant,
     Raw,
     Record,

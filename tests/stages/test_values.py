@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.stages import by_name
-from tests.captures_helper import LABELS, load, observation_of, read_tables, versions
+from tests.helpers.captures import LABELS, load, observation_of, read_tables, versions
 
 
 def list_captures():

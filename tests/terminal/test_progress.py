@@ -10,7 +10,7 @@ import pytest
 
 from lab.terminal import progress
 from tests.conftest import ROOT
-from tests.platform_helper import simulate
+from tests.helpers.platforms import simulate
 
 PROGRAM = """
 import sys

@@ -13,7 +13,7 @@ from lab.nodes.local.provider import LocalProvider
 from lab.results.store import Store
 from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
-from tests.image_helper import build_image, require_program
+from tests.helpers.images import build_image, require_program
 
 PROGRAM = """
 enum { PAGES = 300 * 256, WORDS = 4096 / sizeof(long), STRIDE = 7919 };

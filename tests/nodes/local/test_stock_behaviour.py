@@ -9,7 +9,7 @@ import pytest
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Command
 from lab.nodes.local.provider import LocalProvider
-from tests.image_helper import require_program
+from tests.helpers.images import require_program
 
 SOURCE = Path(__file__).with_name("stock_behaviour.c")
 PROGRAM = "/opt/lab/stock-behaviour"

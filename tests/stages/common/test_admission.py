@@ -1,4 +1,4 @@
-"""Admission with the responses of a real v1.37.1 API server to tests/captures/admission/pods.yaml."""
+"""Admission with the responses of a real v1.37.1 API server to tests/data/captures/admission/pods.yaml."""
 
 import json
 import re
@@ -14,10 +14,10 @@ from lab.experiment.substitution.table import substitute
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.host import Completed, finish_command
 from lab.stages.common import admission
-from tests.captures_helper import ROOT, cut, edit_json
-from tests.raw_helper import ABSENT, read_raw, set_fields
+from tests.helpers.captures import ROOT, cut, edit_json
+from tests.helpers.raw import ABSENT, read_raw, set_fields
 
-FOLDER = ROOT / "tests/captures/admission"
+FOLDER = ROOT / "tests/data/captures/admission"
 RAW = read_raw(FOLDER / "raw")
 RECORDS = {record["pod"]: record for record in map(json.loads, RAW.values())}
 SPECS = {
@@ -286,7 +286,7 @@ def test_the_last_record_of_a_pod_counts():
 
 def test_an_accepted_pod_has_both_specs_and_its_rows():
     admissions = admission.read_admissions(
-        read_raw("tests/captures/timeline") | {"admission-9": RAW["admission-002.json"]}
+        read_raw("tests/data/captures/timeline") | {"admission-9": RAW["admission-002.json"]}
     )
     edited = admissions["scratch"].edited
 

@@ -10,8 +10,8 @@ from lab.experiment.cases import Case
 from lab.nodes.host import Completed
 from lab.stages.common import context
 from lab.stages.common.context import StageContext
-from tests.captures_helper import load
 from tests.conftest import ROOT
+from tests.helpers.captures import load
 
 
 def make_cluster(*pods):

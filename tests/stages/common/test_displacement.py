@@ -13,7 +13,7 @@ from lab.nodes import host
 from lab.stages import qos_class
 from lab.stages.common import displacement
 from lab.stages.common.context import StageContext
-from tests.captures_helper import load
+from tests.helpers.captures import load
 from tests.kubernetes.pressed_node import PressedNode
 from tests.stages.node_programs import Clock
 

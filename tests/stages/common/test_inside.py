@@ -18,7 +18,7 @@ from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common import inside
 from lab.stages.common.contract import Options
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 from tests.stages.node_programs import SCRIPTS
 
 STEPS = by_name["steps"]

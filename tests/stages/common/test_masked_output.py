@@ -15,7 +15,7 @@ from lab.stages import by_name
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options
 from lab.workloads.steps.answers import MAX_OUTPUT_CHARS
-from tests.password_helper import find_leaks, generate_password, spell
+from tests.helpers.passwords import find_leaks, generate_password, spell
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.host import RecordingHost
 from tests.stages.requests.installation import install, redirect_to

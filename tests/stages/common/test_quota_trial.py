@@ -5,7 +5,7 @@ import pytest
 from lab.stages.common import quota_usage
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.quota_records import read_quota_namespaces
-from tests.quota_helper import INVALID, QUOTA_NAMESPACE, Server, make_workload, roll, submit
+from tests.helpers.quota import INVALID, QUOTA_NAMESPACE, Server, make_workload, roll, submit
 
 FITS = "a rollout's surge of 1 pod fits"
 

@@ -15,7 +15,7 @@ from lab.stages.common.load_log import LoadLog
 from lab.stages.common.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import GIVEN_UP, MAX_OTHER_CORES, parse_window
-from tests.captures_helper import EXPERIMENT
+from tests.helpers.captures import EXPERIMENT
 
 PARAMS = cpu.params(Options(reps=2))
 WINDOW_S = PARAMS["warmup_s"] + PARAMS["window_s"] + 1

@@ -10,8 +10,8 @@ import pytest
 from lab.claims.judge import judge
 from lab.stages.common.contention import order_pods
 from lab.stages.cpu import stage as cpu
-from tests import captures_helper
-from tests.captures_helper import (
+from tests.helpers import captures
+from tests.helpers.captures import (
     ROOT,
     Mutant,
     Raw,
@@ -40,14 +40,14 @@ def labels(raw: Raw, pod: str) -> list[str]:
 
 
 def load(version: str) -> Raw:
-    """Return an attempt with valid windows. Those in tests/captures were measured on a busy machine."""
-    folder = ROOT / "tests" / "released" / "e38f15d" / "results" / f"upstream-{version}" / STAGE / "0001" / "raw"
+    """Return an attempt with valid windows. Those in tests/data/captures were measured on a busy machine."""
+    folder = ROOT / "tests" / "released" / "0.1.0-b" / "results" / f"upstream-{version}" / STAGE / "0001" / "raw"
     return {path.name: path.read_text() for path in folder.iterdir()}
 
 
-@pytest.mark.parametrize("version", captures_helper.versions(STAGE))
+@pytest.mark.parametrize("version", captures.versions(STAGE))
 def test_windows_on_a_busy_machine_are_invalid(version):
-    windows = observation_of(STAGE, version, captures_helper.load(version, STAGE)).windows
+    windows = observation_of(STAGE, version, captures.load(version, STAGE)).windows
 
     assert any("other work" in "; ".join(window.problems) for window in windows)
 
@@ -299,9 +299,9 @@ def test_random_order_follows_the_seed_and_both_orders_occur():
 def test_an_unknown_ratio_has_its_cause_in_one_sentence_and_one_note():
     raw = load("v1.37.1")
     snapshots(EMP, busy_machine)(raw)
-    cell = captures_helper.cell_of("v1.37.1")
+    cell = captures.cell_of("v1.37.1")
 
-    judged = judge(cpu.STAGE, cell, raw, captures_helper.claims())
+    judged = judge(cpu.STAGE, cell, raw, captures.claims())
 
     (judgement,) = judged.judgements
     pattern = r"ratio was not measured: repetition \d of pod cpu-emp has no valid window, as other work .* cores"

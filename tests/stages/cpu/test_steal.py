@@ -24,7 +24,7 @@ from lab.stages.common.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import STEAL_DIFFERENCE
 from lab.tools.tryout.output import cgroups
-from tests.captures_helper import EXPERIMENT, cell_of, claims
+from tests.helpers.captures import EXPERIMENT, cell_of, claims
 from tests.stages.cpu.test_stage import CTL, EMP, load
 
 VERSION = "v1.37.1"

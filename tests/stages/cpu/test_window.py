@@ -376,8 +376,8 @@ def test_legacy_snapshots_give_the_longest_wait_of_a_vcpu(waits_s, expected):
 @pytest.mark.parametrize(
     ("release", "version", "damage", "reason"),
     [
-        ("e38f15d", "v1.37.1", lambda entry: entry.update(node_s=0), "other work"),
-        ("f2e5ea6", "v1.36.3", lambda entry: entry.update(vcpus={"0": {"wait_ns": entry["wall"] * 2e8}}), "waited 20"),
+        ("0.1.0-b", "v1.37.1", lambda entry: entry.update(node_s=0), "other work"),
+        ("0.1.0-a", "v1.36.3", lambda entry: entry.update(vcpus={"0": {"wait_ns": entry["wall"] * 2e8}}), "waited 20"),
     ],
 )
 def test_a_real_window_is_invalid_on_a_busy_machine(release, version, damage, reason):

@@ -9,7 +9,7 @@ from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
-from tests.captures_helper import EXPERIMENT, claims
+from tests.helpers.captures import EXPERIMENT, claims
 
 CELLS = [Cell(distro="upstream", version=version) for version in ("v1.36.5", "v1.37.1")]
 PODS = """

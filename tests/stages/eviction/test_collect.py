@@ -16,7 +16,7 @@ from lab.stages import by_name
 from lab.stages.common.context import RunningPod
 from lab.stages.common.contract import Options
 from lab.stages.eviction import headroom
-from tests.captures_helper import EXPERIMENT
+from tests.helpers.captures import EXPERIMENT
 from tests.stages.node_programs import Clock
 
 STAGE = by_name["eviction"]

@@ -13,7 +13,7 @@ import pytest
 from lab.core.model import Missing, ParseError
 from lab.stages.eviction.observation import Evictions, explain_missing
 from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition, shorten_names
-from tests.captures_helper import load, versions
+from tests.helpers.captures import load, versions
 
 MIB = 1 << 20
 CASES = ("evict-a", "evict-b")

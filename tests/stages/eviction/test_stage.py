@@ -9,7 +9,7 @@ import re
 import pytest
 
 from lab.stages.eviction import stage as eviction
-from tests.captures_helper import (
+from tests.helpers.captures import (
     Mutant,
     Raw,
     Record,

@@ -6,7 +6,7 @@ from lab.core.model import UsageError
 from lab.experiment.files import read_folder
 from lab.manifest.podspecs import search
 from lab.manifest.read import read
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 
 MANIFEST = """\
 apiVersion: apps/v1

@@ -16,7 +16,7 @@ from lab.tools.common import programs
 from lab.tools.inputs.origins import Origins
 from lab.tools.inputs.walk import Walker
 from lab.tools.scan import candidates
-from tests.manifest_helper import load_workloads
+from tests.helpers.manifests import load_workloads
 
 KUSTOMIZATION = "kustomization.yaml"
 BOTH = {"cpu": "100m", "memory": "64Mi"}

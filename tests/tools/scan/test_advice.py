@@ -4,7 +4,7 @@ from hypothesis import given, settings
 
 from lab.rules.cgroups import GUARANTEED
 from lab.rules.qos import Behaviour, classify
-from tests.pod_strategies import SHAPES, pods
+from tests.helpers.pod_strategies import SHAPES, pods
 from tests.tools.scan.helper import findings
 
 BOTH = {"cpu": "2", "memory": "1Gi"}

@@ -5,7 +5,7 @@ import yaml
 
 from lab.core.model import UsageError
 from lab.tools.tryout import adhoc, sizing
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 
 
 def test_pods_share_a_namespace_only_if_their_policies_are_equal(tmp_path):

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.tools.tryout import dry_run
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 
 TEMPLATE = {"spec": {"containers": [{"name": "app", "image": "app"}]}}
 JOB = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "hello"}, "spec": {"template": TEMPLATE}}

@@ -20,9 +20,9 @@ from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import decide
 from lab.workloads.watch.parser import preview
 from lab.workloads.watch.wording import describe_outcome
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.raw import edit_pod, read_raw
 
-WATCH = read_raw("tests/captures/watch/raw")
+WATCH = read_raw("tests/data/captures/watch/raw")
 WATCHED = stage.parse(WATCH).runs[0]
 END_S = WATCHED["ready-1"].end_s
 JOB = Expectations(is_job=True)

@@ -1,4 +1,4 @@
-"""The whole life of a pod: its start, its restarts and its shutdown. tests/captures/life/pods.yaml has the pods."""
+"""The whole life of a pod: its start, its restarts and its shutdown. tests/data/captures/life/pods.yaml has the pods."""
 
 import json
 from dataclasses import replace
@@ -12,11 +12,11 @@ from lab.tools.tryout.output.cells import Measurement
 from lab.workloads.watch import stage
 from lab.workloads.watch.history import MOST_CHANGES, History
 from lab.workloads.watch.outcome import decide as decide_outcome
-from tests.captures_helper import edit_records
 from tests.conftest import NEWEST, ROOT
-from tests.raw_helper import decide, read_raw
+from tests.helpers.captures import edit_records
+from tests.helpers.raw import decide, read_raw
 
-RAW = read_raw("tests/captures/life/raw")
+RAW = read_raw("tests/data/captures/life/raw")
 
 
 def read_pod(name, raw=RAW):
@@ -171,7 +171,7 @@ def test_the_history_has_each_change_once_and_is_bounded():
 @pytest.mark.alone
 def test_on_a_real_node(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
-    manifest = str(ROOT / "tests/captures/life/pods.yaml")
+    manifest = str(ROOT / "tests/data/captures/life/pods.yaml")
 
     code = main(["try", manifest, "--real-images", "--duration=30", "--versions", NEWEST, f"--artifacts={artifacts}"])
 

@@ -6,7 +6,7 @@ import pytest
 
 from lab.tools.tryout import adhoc
 from lab.tools.tryout.networks import keep_networks
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 
 
 def build_pod(*ports, **spec):

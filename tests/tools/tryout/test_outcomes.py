@@ -1,4 +1,4 @@
-"""Outcomes and the screen, on real output. tests/captures/outcomes/pods.yaml has the workloads."""
+"""Outcomes and the screen, on real output. tests/data/captures/outcomes/pods.yaml has the workloads."""
 
 import json
 import logging
@@ -18,13 +18,15 @@ from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.outcome import Assessment, Cause, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
-from tests.captures_helper import ROOT
-from tests.load_helper import starve
-from tests.manifest_helper import load_workloads
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.captures import ROOT
+from tests.helpers.load import starve
+from tests.helpers.manifests import load_workloads
+from tests.helpers.raw import edit_pod, read_raw
 
-RAW = read_raw("tests/captures/outcomes/raw")
-WORKLOADS = {workload.name: workload for workload in load_workloads(str(ROOT / "tests/captures/outcomes/pods.yaml"))}
+RAW = read_raw("tests/data/captures/outcomes/raw")
+WORKLOADS = {
+    workload.name: workload for workload in load_workloads(str(ROOT / "tests/data/captures/outcomes/pods.yaml"))
+}
 WATCH = parse_round(RAW)
 
 

@@ -12,7 +12,7 @@ from lab.results.store import Store
 from lab.tools.tryout.output.conditions import describe_network
 from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
-from tests.image_helper import build_shell_image
+from tests.helpers.images import build_shell_image
 
 MANIFEST = str(Path(__file__).with_name("real_images.yaml"))
 STOCK_PODS = str(Path(__file__).with_name("stock_pods.yaml"))

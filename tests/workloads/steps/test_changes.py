@@ -14,11 +14,11 @@ from lab.results.identity.revisions import list_missed_changes
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.workloads.steps.stage import STAGE
-from tests.captures_helper import read_tables
 from tests.conftest import ROOT
-from tests.raw_helper import decide, edit_pod
+from tests.helpers.captures import read_tables
+from tests.helpers.raw import decide, edit_pod
 
-FOLDER = ROOT / "tests/released/a5d59e55"
+FOLDER = ROOT / "tests/released/0.8.0"
 ATTEMPT = Store(FOLDER / "results").attempts(stage="steps")[-1]
 MOMENT = "2030-01-01T00:00:00Z"
 BEFORE = 1000
@@ -130,7 +130,7 @@ def test_an_attempt_with_only_snapshots_keeps_its_verdict_with_a_warning():
 @pytest.mark.parametrize(
     ("name", "results", "is_apart"),
     [
-        ("kubelet-restart", "tests/captures/earlier/kubelet-restart", True),
+        ("kubelet-restart", "tests/data/captures/earlier/kubelet-restart", True),
         ("upgrade", "experiments/upgrade/results", False),
     ],
 )

@@ -18,7 +18,7 @@ from lab.stages.common.contract import Setup
 from lab.workloads.steps import stage
 from lab.workloads.steps.answers import MAX_OUTPUT_CHARS
 from lab.workloads.steps.commands import run_command, send_patch
-from tests.raw_helper import read_raw
+from tests.helpers.raw import read_raw
 
 START = '[cases.web]\n[[steps]]\nname = "start"\napply = "web"\n[[steps]]\nname = "next"\n'
 NO_PROGRAM = (
@@ -44,7 +44,7 @@ def respond(ctx, status, stdout="", stderr=""):
 
 
 def parse_answer(answer):
-    raw = read_raw("tests/captures/timeline")
+    raw = read_raw("tests/data/captures/timeline")
     plan = json.loads(raw["plan.json"])
     plan["steps"][0] = {"name": "run", "exec": {"node": True, "command": "true"}}
     raw |= {"plan.json": json.dumps(plan), "1-answer.json": answer.serialize(Masker([]))}

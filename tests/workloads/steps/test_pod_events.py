@@ -13,14 +13,14 @@ from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.workloads.steps.pod_events import NAMES
 from lab.workloads.steps.stage import STAGE
-from tests.captures_helper import edit_json
 from tests.conftest import ROOT
-from tests.load_helper import starve
-from tests.raw_helper import decide, read_raw
+from tests.helpers.captures import edit_json
+from tests.helpers.load import starve
+from tests.helpers.raw import decide, read_raw
 from tests.workloads.steps.test_changes import FLICKER, FOLDER, build_raw, judge
 
 EVENTS = "steps.restart.pods.unready.events"
-UNWATCHED = read_raw("tests/captures/timeline") | {OldRule.ONLY_SNAPSHOTS: ""}
+UNWATCHED = read_raw("tests/data/captures/timeline") | {OldRule.ONLY_SNAPSHOTS: ""}
 
 
 def read_attempt(experiment):

@@ -15,8 +15,8 @@ from lab.results.store import Store
 from lab.stages.common.contract import Setup
 from lab.workloads.steps import stage as steps
 from lab.workloads.steps import upgrade, waits
-from tests.captures_helper import read_tables
 from tests.conftest import ROOT
+from tests.helpers.captures import read_tables
 
 RESIZE = Experiment.load(ROOT / "experiments" / "resize")
 
@@ -75,7 +75,7 @@ def test_a_step_that_did_not_run_has_no_api_response():
 
 @pytest.fixture
 def raw():
-    return {path.name: path.read_text() for path in (ROOT / "tests" / "captures" / "steps").iterdir()}
+    return {path.name: path.read_text() for path in (ROOT / "tests" / "data" / "captures" / "steps").iterdir()}
 
 
 def view_steps(raw):

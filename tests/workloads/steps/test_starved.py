@@ -6,10 +6,10 @@ import pytest
 
 from lab.core.model import Verdict
 from lab.workloads.steps import stage
-from tests.load_helper import starve
-from tests.raw_helper import decide, edit_pod, read_raw
+from tests.helpers.load import starve
+from tests.helpers.raw import decide, edit_pod, read_raw
 
-RAW = read_raw("tests/captures/timeline")
+RAW = read_raw("tests/data/captures/timeline")
 START_S = json.loads(RAW["1-cgroups.jsonl"].splitlines()[0])["t"]
 STARVED = starve(RAW, START_S)
 

@@ -3,9 +3,9 @@
 import json
 
 from lab.workloads.steps.stage import STAGE
-from tests.raw_helper import decide, read_raw
+from tests.helpers.raw import decide, read_raw
 
-PROBE = read_raw("tests/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw")
+PROBE = read_raw("tests/data/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw")
 RESIZE = read_raw("experiments/resize/results/_reference/upstream-v1.37.1/steps/0001/raw")
 
 

@@ -15,11 +15,11 @@ from lab.core.model import Verdict
 from lab.results.store import Store
 from lab.workloads.steps import stage, waits
 from lab.workloads.steps.snapshot import Journal
-from tests.captures_helper import cell_of, read_tables
 from tests.conftest import ROOT
-from tests.raw_helper import decide, read_raw
+from tests.helpers.captures import cell_of, read_tables
+from tests.helpers.raw import decide, read_raw
 
-RAW = read_raw("tests/captures/timeline")
+RAW = read_raw("tests/data/captures/timeline")
 TRUE = [
     "steps.scratch.evicted == ['scratch'] and steps.scratch.pods.scratch.shutdown_s == 3.4",
     "steps.scratch.pods.scratch.containers.app.exit_code == 137",
@@ -68,7 +68,7 @@ def test_missing_output_never_falsifies_a_true_claim(suffixes):
 
 
 def test_an_attempt_without_events_has_no_duration_and_no_preemptions():
-    attempt = Store(ROOT / "tests/released/80304d0/results").attempts()[0]
+    attempt = Store(ROOT / "tests/released/0.2.0-c/results").attempts()[0]
     step = stage.STAGE.view(stage.parse(attempt.raw()))["steps"]["above"]
 
     assert (step["duration_s"], step["preempted"]) == (None, None)

@@ -8,13 +8,13 @@ from lab.core.model import Verdict
 from lab.observe.starvation import LOAD_FILE
 from lab.workloads.watch import stage
 from lab.workloads.watch.outcome import decide as decide_outcome
-from tests.captures_helper import edit_json
-from tests.load_helper import format_load, sample_idle_node, starve
-from tests.raw_helper import decide, edit_pod, read_raw
+from tests.helpers.captures import edit_json
+from tests.helpers.load import format_load, sample_idle_node, starve
+from tests.helpers.raw import decide, edit_pod, read_raw
 
-OUTCOMES = read_raw("tests/captures/outcomes/raw")
-WATCH = read_raw("tests/captures/watch/raw")
-LIFE = read_raw("tests/captures/life/raw")
+OUTCOMES = read_raw("tests/data/captures/outcomes/raw")
+WATCH = read_raw("tests/data/captures/watch/raw")
+LIFE = read_raw("tests/data/captures/life/raw")
 
 
 def move_lab_clock(raw, lead_s):

@@ -7,9 +7,9 @@ import pytest
 
 from lab.workloads.watch import collect
 from lab.workloads.watch.history import History
-from tests.raw_helper import read_raw
+from tests.helpers.raw import read_raw
 
-POD_LIST = json.loads(read_raw("tests/captures/watch/raw")["pods-1.json"])
+POD_LIST = json.loads(read_raw("tests/data/captures/watch/raw")["pods-1.json"])
 PODS = {pod["metadata"]["name"]: pod for pod in POD_LIST["items"]}
 
 

@@ -15,12 +15,12 @@ from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.outcome import Cause, Outcome, decide
 from lab.workloads.watch.wording import describe_outcome
-from tests.load_helper import starve
-from tests.manifest_helper import load_workloads
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.load import starve
+from tests.helpers.manifests import load_workloads
+from tests.helpers.raw import edit_pod, read_raw
 
-WATCH = read_raw("tests/captures/watch/raw")
-OUTCOMES = read_raw("tests/captures/outcomes/raw")
+WATCH = read_raw("tests/data/captures/watch/raw")
+OUTCOMES = read_raw("tests/data/captures/outcomes/raw")
 JOB = Expectations(is_job=True, backoff_limit=6)
 ACCEPTED = Admission(qos="Burstable", warnings=[], substitutions=[])
 OVER_QUOTA = replace(ACCEPTED, replicas={"wanted": 3, "admitted": 1, "rejection": "exceeded quota"})

@@ -1,6 +1,6 @@
 """The watch stage on real output and on damaged copies. The expected values were read from the raw files.
 
-tests/captures/watch/pods.yaml describes the pods. The build-time experiment has a neighbour and three repetitions.
+tests/data/captures/watch/pods.yaml describes the pods. The build-time experiment has a neighbour and three repetitions.
 """
 
 import json
@@ -12,10 +12,10 @@ from lab.core.model import Verdict
 from lab.core.partial_text import CUT, UnknownPart
 from lab.workloads.watch import stage
 from lab.workloads.watch.outcome import decide as decide_outcome
-from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
-from tests.raw_helper import ABSENT, decide, edit_pod, read_raw, set_fields
+from tests.helpers.captures import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
+from tests.helpers.raw import ABSENT, decide, edit_pod, read_raw, set_fields
 
-RAW = read_raw("tests/captures/watch/raw")
+RAW = read_raw("tests/data/captures/watch/raw")
 BUILD = read_raw("experiments/build-time/results/_reference/upstream-v1.37.1/watch/0001/raw")
 STATUS = "status.containerStatuses.0"
 FIELDS = ("ready", "restarts", "reason", "exit_code", "run_s", "peak_mib", "throttled_periods", "oom_kills")

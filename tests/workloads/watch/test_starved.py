@@ -14,11 +14,11 @@ from lab.tools.tryout.output import advice, shutdown
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.outcome import decide as decide_outcome
-from tests.load_helper import format_load, starve
-from tests.raw_helper import decide, edit_pod, read_raw
+from tests.helpers.load import format_load, starve
+from tests.helpers.raw import decide, edit_pod, read_raw
 
-WATCH = read_raw("tests/captures/watch/raw")
-LIFE = read_raw("tests/captures/life/raw")
+WATCH = read_raw("tests/data/captures/watch/raw")
+LIFE = read_raw("tests/data/captures/life/raw")
 
 
 def starve_watch(raw, is_busy=lambda time_s: True):

@@ -20,11 +20,11 @@ from lab.tools.tryout import adhoc
 from lab.tools.tryout.limits import stage
 from lab.tools.tryout.limits.search import Search
 from lab.tools.tryout.limits.trials import Target
-from tests.raw_helper import read_raw
+from tests.helpers.raw import read_raw
 
 MIB = 1 << 20
 NO_LIMIT = float("inf")
-CAPTURE = read_raw("tests/captures/limits/cache")
+CAPTURE = read_raw("tests/data/captures/limits/cache")
 NODE_TEXTS = {name: CAPTURE[name] for name in ("node-facts.txt", "gates-kubelet.txt", "gates-apiserver.txt")}
 RESERVED_MIB = 512
 

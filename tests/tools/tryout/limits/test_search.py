@@ -20,14 +20,14 @@ from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import images, limit
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.workloads.watch.parser import parse
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.raw import edit_pod, read_raw
 
 API = Target("api-1", "api")
 RESOURCES = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m", "memory": "128Mi"}}
 
 
 def read_rounds(name, count):
-    raw = read_raw(f"tests/captures/limits/{name}")
+    raw = read_raw(f"tests/data/captures/limits/{name}")
     later = tuple(f"round-{number}-" for number in range(count + 1, 10))
     return {file: text for file, text in raw.items() if not file.startswith(later)}
 

@@ -16,7 +16,7 @@ from lab.tools.tryout.limits.state import Standing
 from lab.tools.tryout.output import limit
 from lab.workloads.watch import parser
 from lab.workloads.watch.parser import parse
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 from tests.tools.tryout.limits.simulated_node import (
     NO_LIMIT,
     Life,

@@ -8,7 +8,7 @@ from lab.experiment.substitution.records import read_effects
 from lab.stages.common.admission import Admission, read_admissions
 from lab.tools.tryout.output import quotas, substitutions
 from lab.tools.tryout.output.substitutions import CGROUP_VALUES, WATCHED_VALUES
-from tests.quota_helper import Server, make_workload, roll, submit
+from tests.helpers.quota import Server, make_workload, roll, submit
 
 
 def build_admission(*lines):

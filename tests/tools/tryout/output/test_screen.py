@@ -18,13 +18,15 @@ from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import ContainerPhase, Usage
-from tests.captures_helper import ROOT
-from tests.load_helper import starve
-from tests.manifest_helper import load_workloads
-from tests.raw_helper import edit_pod, read_raw
+from tests.helpers.captures import ROOT
+from tests.helpers.load import starve
+from tests.helpers.manifests import load_workloads
+from tests.helpers.raw import edit_pod, read_raw
 
-RAW = read_raw("tests/captures/outcomes/raw")
-WORKLOADS = {workload.name: workload for workload in load_workloads(str(ROOT / "tests/captures/outcomes/pods.yaml"))}
+RAW = read_raw("tests/data/captures/outcomes/raw")
+WORKLOADS = {
+    workload.name: workload for workload in load_workloads(str(ROOT / "tests/data/captures/outcomes/pods.yaml"))
+}
 WATCH = parse_round(RAW)
 
 
@@ -113,10 +115,10 @@ def test_a_starved_node_gets_its_advice_once(show):
 
 
 def test_a_node_that_was_starved_only_in_the_shutdown_is_named_once(show):
-    life = read_raw("tests/captures/life/raw")
+    life = read_raw("tests/data/captures/life/raw")
     end_s = stage.parse(life).runs[0]["deaf-2"].end_s
     raw = starve(life, end_s, lambda time_s: time_s > end_s)
-    workloads = {item.name: item for item in load_workloads(str(ROOT / "tests/captures/life/pods.yaml"))}
+    workloads = {item.name: item for item in load_workloads(str(ROOT / "tests/data/captures/life/pods.yaml"))}
 
     text = " ".join(show("polite", "deaf", "overrun", raws=[raw], known=workloads).split())
 

@@ -1,8 +1,8 @@
 """The raw output of one real attempt per version and stage, and ways to damage it.
 
-``tests/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; ``<version>`` is the cell name without
+``tests/data/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; ``<version>`` is the cell name without
 the distribution (``v1.37.1``, ``v1.37.1+PodLevelResources=false``). Every test that uses :func:`versions` picks up a
-version that is added there. The other folders in ``tests/captures/`` are described by the tests that read them.
+version that is added there. The other folders in ``tests/data/captures/`` are described by the tests that read them.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from lab.core.model import Cell, Gate
 from lab.experiment import Experiment
 from lab.stages import by_name
 
-ROOT = Path(__file__).resolve().parent.parent
-CAPTURES = ROOT / "tests" / "captures"
+ROOT = Path(__file__).resolve().parents[2]
+CAPTURES = ROOT / "tests" / "data" / "captures"
 
 Raw = dict[str, str]
 Record = dict[str, Any]

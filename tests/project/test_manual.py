@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 import pytest
 
-from tests import bundled_results
-from tests.captures_helper import ROOT
+from tests.helpers import bundled_results
+from tests.helpers.captures import ROOT
 from tests.nodes import cloud
 
 PAGES = sorted(ROOT.glob("docs/**/*.md"))

@@ -4,7 +4,7 @@ import json
 
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
-from tests.captures_helper import ROOT, cell_of, edit_json
+from tests.helpers.captures import ROOT, cell_of, edit_json
 
 ABSENT = object()
 

@@ -2,7 +2,7 @@
 
 import time
 
-from tests.waiting import INTERVAL_S, Waiting
+from tests.helpers.waiting import INTERVAL_S, Waiting
 
 
 def test_only_a_long_unfinished_test_is_named():

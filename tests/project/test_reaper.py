@@ -12,7 +12,7 @@ from tests.conftest import ROOT
 
 RUN = """\
 import subprocess, time
-from tests import reaper
+from tests.helpers import reaper
 reaper.start()
 node = subprocess.Popen(["sh", "-c", "env -i sleep 600 & echo $!; wait"], start_new_session=True)
 time.sleep(600)

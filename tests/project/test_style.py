@@ -7,7 +7,7 @@ import ast
 
 import pytest
 
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
 PREDICATES = ("bool", "any", "all", "isinstance")
 

@@ -12,7 +12,7 @@ from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.host import finish_command
 from lab.stages.common.context import StageContext
 from lab.tools.tryout import adhoc
-from tests.manifest_helper import parse_workloads
+from tests.helpers.manifests import parse_workloads
 
 QUOTA_NAMESPACE = "lab-home-1"
 INVALID = "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0"

@@ -6,10 +6,16 @@ import shlex
 import pytest
 
 from lab.cli.main import main
-from tests.captures_helper import ROOT
+from tests.helpers.captures import ROOT
 
 MANUAL = sorted(ROOT.glob("docs/**/*.md"))
-PAGES = [*MANUAL, *ROOT.glob("*.md"), *ROOT.glob("benchmarks/*.md"), ROOT / "experiments/README.md"]
+PAGES = [
+    *MANUAL,
+    *ROOT.glob("*.md"),
+    *ROOT.glob("benchmarks/*.md"),
+    ROOT / "experiments/README.md",
+    ROOT / "tests/README.md",
+]
 README = (ROOT / "README.md").read_text()
 CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 GITHUB_COLUMNS = 80

@@ -1,4 +1,4 @@
-"""Runs `lab` on a system that tests/platforms/sitecustomize.py simulates."""
+"""Runs `lab` on a system that tests/helpers/simulated_system/sitecustomize.py simulates."""
 
 import os
 import subprocess
@@ -9,7 +9,11 @@ from tests.conftest import ROOT
 
 def simulate(system):
     """Return the environment variables of the simulation."""
-    return {"LAB_TEST_SYSTEM": system, "PYTHONPATH": f"{ROOT / 'tests/platforms'}:{ROOT}", "PYTHONUTF8": "0"}
+    return {
+        "LAB_TEST_SYSTEM": system,
+        "PYTHONPATH": f"{ROOT / 'tests/helpers/simulated_system'}:{ROOT}",
+        "PYTHONUTF8": "0",
+    }
 
 
 def run_lab(system, *args, code=0, cwd=None):
