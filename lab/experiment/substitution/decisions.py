@@ -1,6 +1,9 @@
 """The measured values that the rows of the substitution table decide, and what the user can do about it.
 
 A value is ``OWNER.NAME``: the name in claims, after ``container``, ``pod``, ``step`` or, for the rest, ``stage``.
+
+A row *decides* a value if the value may be different without that row. For example, removing a readiness probe decides
+``pod.ready``, so :mod:`lab.claims.caveats` warns about a claim that reads it.
 """
 
 from __future__ import annotations
@@ -120,7 +123,10 @@ def _has_own_runtime(pod: EditedPod) -> bool:
 
 
 def _may_lack_write_access(pod: EditedPod) -> bool:
-    """Anyone can write to an emptyDir. A new persistent volume usually belongs to root, unless there is an fsGroup."""
+    """Anyone can write to an emptyDir. A new persistent volume usually belongs to root, unless there is an fsGroup.
+
+    Only the manifest is checked, not the ``USER`` of the image.
+    """
     context = dict(get_mapping(pod.original, "securityContext"))
     for container in pod.containers:
         context |= get_mapping(container, "securityContext")
@@ -128,6 +134,7 @@ def _may_lack_write_access(pod: EditedPod) -> bool:
 
 
 def _limits_ephemeral_storage(pod: EditedPod) -> bool:
+    """An emptyDir counts against that limit, and a persistent volume does not."""
     return pod.sets("resources", "limits", "ephemeral-storage")
 
 

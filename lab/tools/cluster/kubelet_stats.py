@@ -95,7 +95,11 @@ def find_cgroup(cgroups: Mapping[str, CadvisorCgroup], identifier: str) -> Cadvi
 
 
 def _count_kills(cgroups: Mapping[str, CadvisorCgroup], path: str) -> int | None:
-    """The kubelet counts a kill only in the victim's own cgroup. With crun, that is a child of the container's."""
+    """The kubelet counts a kill only in the victim's own cgroup. With crun, that is a child of the container's.
+
+    The sum is a lower bound. It comes from the kernel's log, which leaves out reports in a burst, it starts again with
+    the kubelet, and it lacks a kill for which the whole node ran out of memory.
+    """
     counts = [cgroup.oom_events for name, cgroup in cgroups.items() if f"{name}/".startswith(f"{path}/")]
     known = [count for count in counts if count is not None]
     return sum(known) if known else None

@@ -1,6 +1,8 @@
 """Tell whether a source of Argo CD or Flux is a directory of the input, and is deployed as it is written.
 
-Its path alone proves nothing, because every repository has ``.``, and many have ``deploy``.
+Its path alone proves nothing, because every repository has ``.``, and many have ``deploy``. So its URL must also be
+a remote of the input's clone. Its revision is not compared, its target namespace and release name are not applied, and
+a patch of one Flux Kustomization is not followed into the directory of another.
 """
 
 from __future__ import annotations

@@ -73,6 +73,8 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
     """Yield each distinct output of each template, after the template's path in its chart.
 
     An output has its versions unless all have it. ``is_partial`` means that helm has failed for further ones.
+    Outputs that differ in nothing that decides a pod count as one, and the newest version's text stands for them.
+    So a ConfigMap, a Secret or a Service usually comes from the newest version.
     """
     texts: dict[str, dict[Minors, str]] = defaultdict(lambda: defaultdict(str))
     for minors, output in outputs.items():

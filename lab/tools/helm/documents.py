@@ -196,6 +196,10 @@ def _read_content(text: str) -> _Content:
 
 
 def _is_at_margin(before: str, action: str) -> bool:
+    """Return whether an action prints at the left margin, where it can write a whole object.
+
+    An indented ``include`` counts as a part of the object around it, so a further object that it prints is missed.
+    """
     if (added := INDENT.search(action)) and int(added[1]) > 0:
         return False
     return "nindent" in action or not ACTION.sub("", before)

@@ -49,7 +49,12 @@ class Origins:
         return "directory", folder
 
     def list_neighbours(self, file: str) -> list[Group]:
-        """Return the groups that a file may be applied with. Charts may be alternatives to each other."""
+        """Return the groups that a file may be applied with. Charts may be alternatives to each other.
+
+        These are the files of its own directory, the files that the command line names and, if that names several
+        paths, the files directly in those directories. So ``lab why apps/api.yaml policy`` warns about a LimitRange in
+        ``policy/limits.yaml``, but not about one in ``policy/old/limits.yaml``.
+        """
         if file == _CLUSTER:
             return []
         if is_helm_output(file):

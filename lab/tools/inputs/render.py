@@ -55,7 +55,12 @@ class Unit:
 
 
 class Rendering:
-    """The result of rendering all charts and kustomizations among some files."""
+    """The result of rendering all charts and kustomizations among some files.
+
+    It builds each kustomization that no other one includes. It also builds an included one that is an overlay, because
+    that may be deployed by itself: with ``all`` -> ``prod`` -> ``base``, where ``base`` only lists manifests, it builds
+    ``all`` and ``prod``.
+    """
 
     def __init__(
         self,
@@ -150,7 +155,11 @@ class Rendering:
         return next((unit.root for unit in self._bases if key in unit.sources), None)
 
     def is_replaced(self, path: str, *, is_named: bool = False) -> bool:
-        """Return whether rendered output stands for a file or directory of the input."""
+        """Return whether rendered output stands for a file or directory of the input.
+
+        A plain manifest is still evaluated as it is written if the command line names it, or if it lies in a chart but
+        outside of ``templates``, as ``files/job.yaml`` does.
+        """
         key = identify_file(path)
         if key in self._output_files:
             return True

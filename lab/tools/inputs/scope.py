@@ -198,7 +198,11 @@ class Scopes:
         return False
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
-        """Return the distinct placements of a workload; several if kustomizations share it."""
+        """Return the distinct placements of a workload; several if kustomizations share it.
+
+        If the overlays ``dev`` and ``prod`` include one Deployment and only ``prod`` has a LimitRange, there are two
+        placements, and the LimitRange never reaches the one of ``dev``.
+        """
         inclusions = self._kustomizations.find_inclusions(file)
         if not self.objects and inclusions == [Inclusion(file)]:
             if not self.is_selected(file, namespace):

@@ -70,7 +70,11 @@ def _find(pattern: re.Pattern[str], text: str, group: int = 1) -> str:
 
 
 def drop_repeated(inner: Sequence[BuiltObject], outer: Sequence[BuiltObject]) -> list[BuiltObject]:
-    """Return the objects of a build that a build around it does not repeat, and the objects that they may need."""
+    """Return the objects of a build that a build around it does not repeat, and the objects that they may need.
+
+    If ``all`` includes ``prod`` and only adds a label, the Deployment of ``prod`` is reported once, for ``all``.
+    If ``all`` changes its pod spec, its namespace or a LimitRange, the two answers can differ, and both are kept.
+    """
     by_kind = group_pairs((obj.kind, obj) for obj in outer)
     own = {obj for obj in inner if not any(map(obj.is_repeated_by, by_kind.get(obj.kind, ())))}
     if any(obj.kind == "LimitRange" for obj in own):

@@ -3,6 +3,9 @@
 An origin annotation would name the file of an object, but not its line or its patches. So a temporary copy is built in
 which every block has a further key, as in ``resources: {"lab-marker-000007": ""}``. The keys that reach a pod's block
 name its lines. The output of this build decides nothing else.
+
+A block in a double-quoted patch, behind a symbolic link or behind a YAML alias may get no line. Its finding then names
+only the ``kustomization.yaml``.
 """
 
 from __future__ import annotations

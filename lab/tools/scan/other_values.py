@@ -1,4 +1,14 @@
-"""Render charts with other values than their defaults, to find the empty blocks that those values switch on."""
+"""Render charts with other values than their defaults, to find the empty blocks that those values switch on.
+
+The search renders for the newest of the chart's versions. For a chart with two disabled workloads::
+
+    worker.enabled=true,db.enabled=true  ->  helm refuses: "db.enabled requires a password"    (every false value)
+    worker.enabled=true                  ->  the worker has an empty block: possibly affected  (without the named one)
+
+It also tries what the text of the templates suggests, such as ``kind=DaemonSet`` or an empty value below ``resources``.
+After a finding, further renderings leave out the values that make no difference. The search never sets a value in a
+list and never invents one, so it proves nothing about the values that it did not try.
+"""
 
 from __future__ import annotations
 

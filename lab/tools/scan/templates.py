@@ -116,7 +116,10 @@ def _locate(position: int, location: Location) -> SourceLine:
 
 
 def find_blocks(text: str) -> Iterator[Block]:
-    """Yield each key ``resources`` of a pod spec that has no quantity, and no condition that names its value."""
+    """Yield each key ``resources`` of a pod spec that has no quantity, and no condition that names its value.
+
+    ``resources: {{ toJson .Values.pod }}`` is such a key, unless it is inside ``{{ if .Values.pod }}``.
+    """
     lines = text.split("\n") if "resources" in text else []
     for number, line in enumerate(lines):
         match = _KEY.fullmatch(line) if "resources" in line else None

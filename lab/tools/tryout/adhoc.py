@@ -43,7 +43,10 @@ from lab.workloads.watch.helm_hooks import find_install_hook
 USED_MIB = 1000
 """The host memory that a node uses while its pods are idle."""
 DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
-"""The kubelet's own threshold. The lab's would take 2 GiB from the allocatable memory."""
+"""The kubelet's own threshold, for ``--keep``, ``--find-limit`` and ``--node-memory``.
+
+The lab's would take 2 GiB from the allocatable memory.
+"""
 
 
 def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:

@@ -302,7 +302,10 @@ class Candidate:
 
 
 def predict_order(pods: Iterable[Object], working_sets: WorkingSets) -> list[Candidate]:
-    """Rank the pods that can be evicted. The kubelet puts those without statistics first, by priority."""
+    """Rank the pods that can be evicted. The kubelet puts those without statistics first, by priority.
+
+    During a resize, the request that counts is the one that the kubelet has allocated.
+    """
     candidates = {}
     for pod in pods:
         if not is_critical(pod):

@@ -202,6 +202,11 @@ def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Assessment:
 
 
 def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
+    """Return whether the missing replicas can explain all that is wrong with a pod.
+
+    They can if a member of a parallel StatefulSet fails its readiness probe, but not if it is OOM-killed. Nor can they
+    if the first pod of an ``OrderedReady`` StatefulSet never becomes ready, because that is alone in a cluster too.
+    """
     peers = assessment.expectations.peers
     is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
     if peers is Peers.NONE or is_alone_in_a_cluster or not assessment.indications:
@@ -383,7 +388,11 @@ def _check_signals(pod: WatchedPod) -> Assessment | None:
 
 
 def _check_deadline(pod: WatchedPod, expected: Expectations) -> Assessment | None:
-    """A cluster may create a pod faster than the lab's node, so only the time since its first start can blame it."""
+    """A cluster may create a pod faster than the lab's node, so only the time since its first start can blame it.
+
+    With ``activeDeadlineSeconds: 20``, a Job that runs for 25 s has failed. For one that runs for 15 s after a start
+    of 10 s, or that needs two such pods in turn, the lab cannot tell.
+    """
     if expected.deadline_s is None or pod.started_s is None:
         return None
     end_s = pod.find_end_s() if expected.is_job else pod.find_first_s(Kind.READY)

@@ -212,7 +212,15 @@ def has_other_problem(trials: Sequence[Trial]) -> bool:
 
 
 def find_need(trials: Sequence[Trial]) -> Need:
-    """Return the lowest size that the survivors show to be enough. There must be one."""
+    """Return the lowest size that the survivors show to be enough. There must be one.
+
+    What counts depends on how the container failed under lower limits:
+
+    * It was OOM-killed, or never failed: its peak without the page cache.
+    * It kept reading its files from disk: its peak with the page cache.
+    * It is filling shared memory of a fixed size, as PostgreSQL does: what it will use when that is full.
+    * It failed in another way, as a runtime does when its heap is full: the lowest limit that it survived.
+    """
     survivors = list_survivors(trials)
     floor = find_floor(trials)
     floor_mib = floor.limit_mib if floor else 0

@@ -14,6 +14,9 @@ def list_unfinished(watch: Round, target: Target, jobs: Set[str]) -> list[Target
 
     ``jobs`` are the pods that their controller expects to complete. Another pod that is never restarted may be a
     server, so a container of it that listens is no load. Pods find each other only through Services.
+
+    For example, a bare pod with ``restartPolicy: Never`` has a server on port 80 and a client that still runs. The
+    client is an unfinished load, so neither container gets a limit. The server alone would not hold anything up.
     """
     reachable = watch.pods if watch.pods[target.pod].has_services else [target.pod]
     unfinished = []

@@ -62,7 +62,10 @@ class Measurement:
 
 
 def differ(cells: Sequence[Measurement]) -> bool:
-    """Return whether the cells of several versions differ. A few seconds, MiB or percent, or a fifth, are noise."""
+    """Return whether the cells of several versions differ. A few seconds, MiB or percent, or a fifth, are noise.
+
+    Peaks of 10 and 14 MiB count as equal, and so do 100 and 120 MiB, but not 100 and 130 MiB.
+    """
     if len({cell.exact for cell in cells}) > 1:
         return True
     values = [cell.value for cell in cells if cell.value is not None]
@@ -180,7 +183,11 @@ def _measure_lost_readiness(end: Shutdown) -> Measurement:
 
 
 def list_container_details(watch: Round, pod_name: str, name: str, mark: str) -> dict[str, Measurement]:
-    """Return the rows of ``--verbose`` about a container."""
+    """Return the rows of ``--verbose`` about a container.
+
+    The last exit and the run time are those of its last termination, even if it has restarted since. The throttled
+    periods are summed over all instances. The rows about the pod's cgroup appear only with pod-level limits.
+    """
     pod = watch.pods[pod_name]
     container = pod.containers[name]
     # The runtime does not always keep the times of an instance, so a missing one is no difference.
