@@ -8,7 +8,6 @@ import random
 import subprocess
 import sys
 import tempfile
-from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
@@ -71,10 +70,8 @@ def main() -> None:
     parser.add_argument("--replicas", type=int, default=10, help="pods per Deployment")
     parser.add_argument("--format", choices=("json", "yaml", "directory"), default="json")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--baseline", help="another checkout, which is measured too")
     options = parser.parse_args()
-    commands = [(".", "scan"), (".", "why"), (".", "why --json")]
-    commands += [(options.baseline, command) for _, command in commands] if options.baseline else []
+    commands = ["scan", "why", "why --json"]
     runs: list[list[tuple[float, float, int]]] = [[] for _ in commands]
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, f"pods.{options.format}")
@@ -85,15 +82,14 @@ def main() -> None:
         else:
             write_pods(path, options.count, options.replicas)
         for _ in range(options.rounds):
-            for (checkout, command), results in zip(commands, runs, strict=True):
-                with chdir(checkout):
-                    results.append(measure([sys.executable, "-m", "lab", *command.split(), str(path)]))
+            for command, results in zip(commands, runs, strict=True):
+                results.append(measure([sys.executable, "-m", "lab", *command.split(), str(path)]))
     costs = [(min(run[1] for run in results), max(run[2] for run in results)) for results in runs]
     rows = [
-        [*command, cpu, cpu / costs[0][0], memory >> 10, memory / costs[0][1]]
+        [command, cpu, cpu / costs[0][0], memory >> 10, memory / costs[0][1]]
         for command, (cpu, memory) in zip(commands, costs, strict=True)
     ]
-    print(tabulate(rows, headers=["checkout", "command", "CPU s", "ratio", "MiB", "ratio"], floatfmt=".2f"))
+    print(tabulate(rows, headers=["command", "CPU s", "ratio", "MiB", "ratio"], floatfmt=".2f"))
 
 
 if __name__ == "__main__":
