@@ -3,6 +3,8 @@
 An attempt records the digest of ``when: minor >= 35``, and the claim now has ``35 <= minor <= 37``. With the earlier
 ``when`` put back, the claim has the recorded digest, which proves that nothing else has changed. So the earlier text
 needs no trust, and may come from the attempt, from Git or from a guess.
+
+Attempts of 0.9.0 and earlier do not record the text, so an unusual ``when`` of theirs must be in the Git history.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """k3s, which runs all components in one process. k3s.md in this folder lists the behaviour that this relies on.
 
 The process is not frozen during measurements, as that would freeze the kubelet. Each CPU window records its usage.
+
+Its unit does not restart automatically, because that would hide a crash. It gets one more start if it exits before the
+node is Ready. The kubelet's settings are in a drop-in, because a flag such as ``--kubelet-arg=eviction-hard=...`` would
+replace an entire map.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The feature gates that releases have locked, for plans and for k3s, which have no binary to ask."""
+"""The feature gates that releases have locked, for plans and for k3s, which have no binary to ask.
+
+For a gate that is not listed, and for alpha, beta and custom builds, a run asks the upstream binary. With k3s, such a
+gate fails only at startup.
+"""
 
 from __future__ import annotations
 

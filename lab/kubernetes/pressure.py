@@ -1,4 +1,13 @@
-"""Memory pressure that no measurement asked for: prevent it, relieve it, or explain it with the kubelet's figures."""
+"""Memory pressure that no measurement asked for: prevent it, relieve it, or explain it with the kubelet's figures.
+
+For example, a package update on a 4 GB droplet fills the page cache, whose active part the kubelet counts as used.
+
+* :func:`prevent` drops the cache of a remote node whenever it grows while free memory is within SPARE_MIB of the
+  eviction threshold. It covers the start of k3s, the stages class, kernel and cpu, and eviction until the hog starts.
+* :class:`Relief` drops the cache while the lab waits for a node that is under pressure, and gives up after SHORTAGE_S.
+* If pressure keeps a pod from starting, the stage waits for the node and creates the pod once more. If that fails too,
+  or the pod is evicted before it is measured, the stage ends with that cause.
+"""
 
 from __future__ import annotations
 

@@ -61,6 +61,9 @@ class Analysis:
 
     ``labels`` maps pod names to display names. ``others`` are the results that are shown apart from these.
     ``heading`` is that of CLAIM.md.
+
+    Every report is made from analyses: the summary, the HTML page, JUnit and the diff. An analysis holds *judgements*,
+    each of which is a verdict with its claim and its reason.
     """
 
     group: Group

@@ -39,6 +39,9 @@ def render_junit(analyses: Sequence[Analysis], lost: Sequence[tuple[Cell, str]] 
     penalised. Claims that do not apply or were not measured are skipped. A stage is an error of its own if it failed,
     if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store. What would fail
     in the reference is skipped.
+
+    The suites of the user's newest environment are named after their cells alone. Those of other environments get a
+    suffix.
     """
     suites: dict[str, _Suite] = {}
     for analysis in analyses:

@@ -309,7 +309,13 @@ def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
 
 
 def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: str = "") -> str:
-    """Classify a difference. There are too few repetitions, on different nodes, for a significance test."""
+    """Classify a difference. There are too few repetitions, on different nodes, for a significance test.
+
+    An exact value has changed if it differs at all, and a cumulative counter if it is zero on only one side. Samples
+    have changed if their medians differ by SLIGHT and by more than the rule's noise, and their ranges do not overlap.
+    For example, ``[0.50, 0.61]`` against ``[0.60, 0.75]`` is slight, and ``[0.50, 0.52]`` against ``[0.60, 0.75]`` has
+    changed. A single duration without a declared noise is never more than slight.
+    """
     if not a or not b:
         return "missing"
     if set(a) == set(b):

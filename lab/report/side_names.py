@@ -19,6 +19,10 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
     """Load results folders, ``[FOLDER:]VERSION[:GATES]`` or TOML files. ``read`` loads the analyses of a folder.
 
     Each side is from the first environment that has it, unless the user has measured both in another one.
+
+    For example, the user has measured 1.36 and 1.37 on local nodes, and later only 1.37 on a droplet. ``lab diff 1.36
+    1.37`` then takes both sides from the local nodes, although the droplet is newer, and names the droplet's results as
+    not shown.
     """
     options = [_list_options(name, results, read) for name in names]
     for pair in product(*options):

@@ -37,7 +37,11 @@ def render_marked(analyses: Sequence[Analysis], selection: Selection, notes: str
 
 
 def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: str) -> Answer:
-    """Compare the text of a summary, which is empty if there is none, with the stored results."""
+    """Compare the text of a summary, which is empty if there is none, with the stored results.
+
+    A summary of this release must be exactly what `lab summary` would write. One of another release passes if it has
+    the same attempts, verdicts and current stages, and its marker does not show an edit.
+    """
     if not text:
         return _reject("is out of date")
     marker = _MARKER.search(text)

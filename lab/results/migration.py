@@ -3,6 +3,9 @@
 The attempts stay unchanged. Their digests go to ``claims.json`` next to them, keyed by the hash of their SHA256SUMS.
 Incomplete history never makes a wrong answer permanent: a verified entry lists only claims that provably existed and
 can grow later, and an assumed entry is replaced as soon as there is evidence.
+
+The evidence is the attempt's ``verdict.json`` or the Git history. Without either, the oldest known claims are assumed,
+and the entry has ``"assumed": true``, which detects only later edits. Deleting an entry makes the lab compute it again.
 """
 
 from __future__ import annotations

@@ -1,6 +1,28 @@
 """Read an old attempt by the rules under which it was measured, so that its verdicts stay.
 
 Parsers see only raw output. Each rule that applies is therefore added to it as a key of :class:`OldRule`.
+
+These rules apply. Where the current rule would give another verdict, :mod:`lab.results.reading` can add a warning.
+
+* Up to 0.4.0, a ``log_tail`` of exactly 50 lines counts as the whole log. From then until 0.8.0, which records whether
+  lines were dropped, it counts as cut.
+* Up to 0.4.0, a Secret's value was stored as a plain ``***``. Asterisks count as text only if the unchanged manifests
+  show that the experiment had no Secret.
+* Before 0.8.0, ``restarts`` in the steps stage was the ``restartCount``, which counts an eviction as a restart.
+* Before 0.9.0, the steps stage had only snapshots. Its events lack brief states, and a container that never started has
+  0 restarts.
+
+Other differences need no rule here, because the attempt simply lacks the data:
+
+* Before 0.8.0, there are no load samples, so the node counts as not starved. In an attempt of 0.8.0, a period without
+  samples makes the values that a starved node could decide UNKNOWN.
+* A cpu attempt from before 0.9.0 keeps its verdicts, with a warning where the rule for steal time would make one
+  UNKNOWN.
+* If an attempt does not record which containers a substitution changed, some warnings cover the whole pod.
+* If it does not record the order of its pods, reordering them is not noticed as a change.
+
+:mod:`lab.results.identity.revisions` decides which old attempts get a table of their own, and
+:mod:`lab.results.migration` recovers the claims of formats 1 and 2.
 """
 
 from __future__ import annotations

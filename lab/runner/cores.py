@@ -53,7 +53,11 @@ def list_cores() -> list[Cpus]:
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
-    """Return disjoint sets of one core per virtual CPU for up to ``nodes`` nodes; none unless two fit."""
+    """Return disjoint sets of one core per virtual CPU for up to ``nodes`` nodes; none unless two fit.
+
+    With ``keeps_spare``, SPARE_FRACTION of the cores stay free. Two nodes with two CPUs each then need six cores, and
+    otherwise four.
+    """
     spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
     usable = cores[spare:]
     count = min(nodes, len(usable) // vcpus)

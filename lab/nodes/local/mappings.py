@@ -2,6 +2,9 @@
 
 Pages that a program first touches out of order need one mapping each. At the limit, a kernel with ``kernel.patch``
 drops them and continues more slowly. Under any other, the program hangs without a sign on the node.
+
+The lab therefore checks such a kernel every second during a stage with real images or ``exec`` steps. After a hang, it
+stores no attempt and exits with code 5. A kept cluster is not watched.
 """
 
 from __future__ import annotations

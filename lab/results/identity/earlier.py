@@ -21,7 +21,13 @@ LAST_BARE_REVISION = 2
 def update_digests(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged."""
+    """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged.
+
+    A release can render the same files differently. If the digest of all sources is unchanged, the user has edited
+    nothing. Otherwise each pod is rendered as the attempt's release did, for example with the retired substitution "API
+    token", and compared. Where that rendering cannot be reproduced, any edit in ``manifests/`` counts as a change, even
+    one of a comment.
+    """
     stage = by_name[attempt.stage]
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
         return {**stored, **manifests, **_select_templated(stored, experiment)}

@@ -3,6 +3,10 @@
 The API server records each change when it happens, and a watch from an earlier ``resourceVersion`` gets all of them
 in order. So the watch need not stay open: it is resumed after every step, and often enough during a long one. That
 works through kubectl for every distribution, and leaves no process on the node whose memory a step would measure.
+
+The watch has a gap if a pod changed just as the API server was replaced, or if the server did not answer. ``'web' in
+became_ready`` is then still true if the change was seen, but ``'web' not in became_ready`` is UNKNOWN. The lists that
+come from logs, Events and lasting states are not affected.
 """
 
 from __future__ import annotations
