@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import signal
 from collections.abc import Iterable
@@ -13,7 +12,6 @@ from fractions import Fraction
 from lab.core.model import ParseError, Raw
 from lab.kubernetes.node_facts import KERNEL_LACKS, split_sections
 from lab.manifest.workloads import Object, get_mapping, list_mappings
-from lab.observe.timeline import Event
 from lab.rules.quantities import parse_quantity
 
 UNSUPPORTED_CALLS = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
@@ -24,11 +22,8 @@ _MISSING_CALL = re.compile(r"function not implemented|ENOSYS|\b(rseq|perf_event_
 _MISSING_IPV6 = re.compile(r"address family not supported|EAFNOSUPPORT|net\.ipv6\.", re.I)
 _SLOW = re.compile(r"deadline ?exceeded|timed out|probe failed|did not start in time| after \d+ s\b", re.I)
 _CRASH_CODES = (128 + signal.SIGILL, 128 + signal.SIGABRT, 128 + signal.SIGSEGV)
-LIST_CONTROLLERS = "cgroup_v1_proc=true"
-"""The kernel parameter that lists the memory controller in /proc/cgroups, as all kernels before 6.12 do."""
 _LISTS_CONTROLLERS = re.compile(r"\bcgroup_v1_proc=(1|y|t|on)", re.I)
 _BEFORE_SUB_PATHS = re.compile(r" v?(1\.\d+|2\.[01])\.\d")
-_FIXED_HEAP = re.compile(r"-Xmx[\d$]|-XX:(MaxHeapSize|MaxRAM)=")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,26 +65,8 @@ class Engine:
         volumes = [volume["name"] for volume in list_mappings(spec, "volumes") if "image" in volume]
         return [name for name in volumes if name in with_sub_path]
 
-    def explain_jvm_kills(self, spec: Object, events: Iterable[Event]) -> list[str]:
-        """Return a sentence for each container whose OOM-killed JVM may not have seen its limit."""
-        if not self.hides_controllers:
-            return []
-        killed = {event.container for event in events if event.process == "java"}
-        sentences = []
-        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
-            is_limited = _has_memory_limit(container) or _has_memory_limit(spec)
-            if container["name"] in killed and is_limited and not _FIXED_HEAP.search(json.dumps(container)):
-                sentences.append(
-                    f"the OOM kill of the JVM in container {container['name']} can depend on the node's kernel. "
-                    "On this one, Java before 25 without the fix JDK-8349988 does not see its limit, and without "
-                    "-Xmx sizes its heap from the node's memory. It does see the limit on kernels before 6.12: "
-                    f"for that case, add --kernel-parameter {LIST_CONTROLLERS}, "
-                    "or kernel_parameters under [node] in an experiment"
-                )
-        return sentences
-
     def explain(
-        self, spec: Object, messages: Iterable[str], log: Iterable[str] = (), events: Iterable[Event] = ()
+        self, spec: Object, messages: Iterable[str], log: Iterable[str] = (), exit_codes: Iterable[int | None] = ()
     ) -> list[str]:
         """Return the possible causes of a failure. ``messages`` are from Kubernetes, and ``log`` from the pod."""
         if not self.is_user_mode:
@@ -104,7 +81,7 @@ class Engine:
             causes.append(cause)
         if _MISSING_IPV6.search(output) and "IPv6" in self.kernel_lacks:
             causes.append("the kernel from the exported folder is outdated and lacks IPv6")
-        has_crashed = any(event.exit_code in _CRASH_CODES for event in events)
+        has_crashed = any(code in _CRASH_CODES for code in exit_codes)
         if has_crashed and (self.kernel_lacks or self.is_unpatched):
             causes.append("its kernel lacks the lab's current patch, and can crash a program that is short of memory")
         if _SLOW.search(reported) and (limit := _find_small_cpu_limit(spec)):
@@ -113,11 +90,6 @@ class Engine:
                 "and cost far more under User-Mode Linux; try a higher limit or a node with KVM"
             )
         return [f"the node may be the cause: {cause}" for cause in causes]
-
-
-def _has_memory_limit(owner: Object) -> bool:
-    resources = get_mapping(owner, "resources")
-    return "memory" in get_mapping(resources, "limits")
 
 
 def _find_small_cpu_limit(spec: Object) -> str:

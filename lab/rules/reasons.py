@@ -14,7 +14,7 @@ from lab.rules.expected import REGULAR_CONTAINER, iter_containers
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
-from lab.rules.validation import find_resource_errors
+from lab.rules.resource_errors import find_resource_errors
 
 CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)
 _ZERO = Fraction(0)

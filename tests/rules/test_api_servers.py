@@ -34,7 +34,8 @@ from lab.rules import qos
 from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
-from lab.rules.validation import find_resource_errors, find_validation_errors
+from lab.rules.resource_errors import find_resource_errors
+from lab.rules.validation import find_validation_errors
 from lab.rules.versions import CHECKED_MINORS
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
 from tests.conftest import NEWEST, has_version, require_version

@@ -9,7 +9,7 @@ from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
 from lab.rules.reasons import CLASSES, explain_class
-from lab.rules.validation import find_resource_errors
+from lab.rules.resource_errors import find_resource_errors
 from tests.helpers.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods
 
 SHADOWS = Behaviour.EMPTY_BLOCK_SHADOWS

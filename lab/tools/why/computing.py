@@ -40,7 +40,8 @@ from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtim
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.reasons import CLASSES, Clause, Reason, explain_class
-from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
+from lab.rules.resource_errors import find_resource_errors, find_version_errors
+from lab.rules.validation import find_validation_errors
 from lab.rules.versions import LAST_CHECKED
 from lab.rules.volumes import find_oversized_volumes
 from lab.tools.inputs.quantities import (

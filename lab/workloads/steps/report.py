@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 
 from lab.observe.engine import Engine
+from lab.observe.jvm_kills import explain_jvm_kills
 from lab.observe.pods import has_readiness_probes
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
@@ -208,7 +209,8 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
         if pod.container_starvation:
             yield name, f"its probes and its start say nothing, because {pod.container_starvation.describe()}"
         spec = pod.listed.spec
-        for cause in engine.explain(spec, messages, log, events) + engine.explain_jvm_kills(spec, events):
+        exit_codes = [event.exit_code for event in events]
+        for cause in engine.explain(spec, messages, log, exit_codes) + explain_jvm_kills(engine, spec, events):
             yield name, cause
 
 

@@ -15,6 +15,7 @@ from lab.observe.container_logs import ContainerLog
 from lab.observe.containers import Run, count_restarts, find_timing_starvation, select_events
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
+from lab.observe.jvm_kills import explain_jvm_kills
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
@@ -173,7 +174,7 @@ class _Window:
         )
         if not watched.has_trouble:
             return watched
-        jvm_kills = self._engine.explain_jvm_kills(pod.spec, events)
+        jvm_kills = explain_jvm_kills(self._engine, pod.spec, events)
         return replace(watched, node_causes=self._find_node_causes(pod, watched), jvm_kills=jvm_kills)
 
     def _find_starved_containers(self, pod: ListedPod) -> dict[str, Starvation]:
@@ -221,7 +222,8 @@ class _Window:
         for container in watched.containers.values():
             messages.append(container.message)
             log += container.tail or ()
-        return self._engine.explain(pod.spec, messages, log, watched.events)
+        exit_codes = [event.exit_code for event in watched.events]
+        return self._engine.explain(pod.spec, messages, log, exit_codes)
 
     def _select(self, kind: str, **fields: str) -> list[Record]:
         records = filter_by_kind(self._records, kind)

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB, format_size, group_pairs
 from lab.manifest.workloads import list_mappings
-from lab.observe.engine import LIST_CONTROLLERS
+from lab.observe.jvm_kills import LIST_CONTROLLERS
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes

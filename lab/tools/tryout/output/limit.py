@@ -12,7 +12,7 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.engine import LIST_CONTROLLERS
+from lab.observe.jvm_kills import LIST_CONTROLLERS
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
