@@ -15,17 +15,17 @@ from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderO
 from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
-from lab.rules.formulas import format_legend
-from lab.rules.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
 from lab.tools.inputs.load import NO_PODS
+from lab.tools.rules.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.tools.why import table
 from lab.tools.why.computing import assume_node, parse_minors
 from lab.tools.why.diagnosis import diagnose
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY
+from lab.tools.why.formulas import format_legend
 from lab.tools.why.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
 from lab.tools.why.selection import PodSelection, select_from_cluster, select_from_files
 from lab.tools.why.terminal import show_explanation

@@ -31,12 +31,12 @@ from lab.nodes.contract import Node
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
 from lab.rules import qos
-from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults, parse_resource_list
-from lab.rules.overhead import apply_overhead
-from lab.rules.resource_errors import find_resource_errors
 from lab.rules.validation import find_validation_errors
-from lab.rules.versions import CHECKED_MINORS
+from lab.tools.rules.overhead import apply_overhead
+from lab.tools.rules.resource_errors import find_resource_errors
+from lab.tools.rules.versions import CHECKED_MINORS
+from lab.tools.why.advice import apply_changes
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
 from tests.conftest import NEWEST, has_version, require_version
 from tests.helpers import pod_shapes

@@ -13,13 +13,12 @@ from lab.core.model import JSON, Raw
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
-from lab.observe import memory
-from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.observe.traffic import Traffic, is_idle, parse_ports, parse_traffic
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
-from lab.tools.tryout import volumes
+from lab.tools.tryout import memory, volumes
+from lab.tools.tryout.memory import Growth, Sample, Thrashing
+from lab.tools.tryout.traffic import Traffic, is_idle, parse_ports, parse_traffic
 from lab.workloads.watch.observation import Usage, WatchedPod
 from lab.workloads.watch.parser import parse
 

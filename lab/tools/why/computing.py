@@ -27,23 +27,9 @@ from lab.rules.defaults import (
 )
 from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
-from lab.rules.formulas import explain_container_values, explain_pod_values
-from lab.rules.limit_ranges import read_constraints
-from lab.rules.mistakes import (
-    find_blank_quantities,
-    find_conflicting_defaults,
-    find_unit_mistakes,
-    find_zero_storage_limit,
-)
-from lab.rules.notation import Notation, format_quantity, get_name
-from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
-from lab.rules.reasons import CLASSES, Clause, Reason, explain_class
-from lab.rules.resource_errors import find_resource_errors, find_version_errors
 from lab.rules.validation import find_validation_errors
-from lab.rules.versions import LAST_CHECKED
-from lab.rules.volumes import find_oversized_volumes
 from lab.tools.inputs.quantities import (
     fill_placeholders,
     find_invalid_quantity,
@@ -51,8 +37,22 @@ from lab.tools.inputs.quantities import (
     remove_placeholders,
 )
 from lab.tools.inputs.scope import cite
+from lab.tools.rules.limit_ranges import read_constraints
+from lab.tools.rules.notation import Notation, format_quantity, get_name
+from lab.tools.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
+from lab.tools.rules.resource_errors import find_resource_errors, find_version_errors
+from lab.tools.rules.versions import LAST_CHECKED
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
+from lab.tools.why.formulas import explain_container_values, explain_pod_values
+from lab.tools.why.mistakes import (
+    find_blank_quantities,
+    find_conflicting_defaults,
+    find_unit_mistakes,
+    find_zero_storage_limit,
+)
+from lab.tools.why.reasons import CLASSES, Clause, Reason, explain_class
 from lab.tools.why.running import apply_status, classify_recreated, read_resize_state
+from lab.tools.why.volumes import find_oversized_volumes
 
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.manifest.read import format_path
-from lab.rules.advice import ResourceChange, describe_limits
 from lab.rules.expected import Key, PodTree
-from lab.rules.reasons import Reason
+from lab.tools.why.advice import ResourceChange, describe_limits
+from lab.tools.why.reasons import Reason
 
 DEFAULT_NODE_MEMORY = 4 << 30
 _NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())

@@ -7,9 +7,9 @@ from lab.manifest.workloads import Workload, drop_nulls
 from lab.rules.cgroups import BURSTABLE
 from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list, read_pod
 from lab.rules.expected import iter_containers
-from lab.rules.notation import Notation
 from lab.rules.pods import compute_pod_limits
 from lab.rules.qos import Behaviour
+from lab.tools.rules.notation import Notation
 from lab.tools.why.running import apply_status
 
 

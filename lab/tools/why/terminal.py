@@ -15,19 +15,19 @@ from rich.text import Text
 from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
-from lab.rules.advice import ResourceChange, describe_limits
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
-from lab.rules.mistakes import find_blank_quantities
-from lab.rules.reasons import Reason
 from lab.terminal import console
 from lab.tools.common.fragments import explain_partial
 from lab.tools.inputs.scope import cite
+from lab.tools.why.advice import ResourceChange, describe_limits
 from lab.tools.why.computing import format_memory
 from lab.tools.why.diagnosis import Diagnosis
 from lab.tools.why.explanation import Explanation, VersionAnswer, format_versions
 from lab.tools.why.incidents import SERIOUS
 from lab.tools.why.inventory import PodRecord
+from lab.tools.why.mistakes import find_blank_quantities
+from lab.tools.why.reasons import Reason
 from lab.tools.why.tree import build_rows, contradicts, format_value
 
 SHOWN_PARTS = 3

@@ -12,8 +12,8 @@ from lab.nodes.host import LocalHost
 from lab.observe.events import Probe
 from lab.observe.probes import OpenProbe, ProbeState
 from lab.observe.timeline import parse_time
-from lab.observe.traffic import parse_ports
 from lab.tools.tryout import extension, volumes
+from lab.tools.tryout.traffic import parse_ports
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.history import History

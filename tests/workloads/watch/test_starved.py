@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import Verdict
-from lab.observe.memory import Thrashing
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
+from lab.tools.tryout.memory import Thrashing
 from lab.tools.tryout.output import advice, shutdown
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations

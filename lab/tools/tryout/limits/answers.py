@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 
 from lab.core.formatting import format_size
-from lab.observe.memory import has_pressure_counters
-from lab.observe.traffic import Traffic
 from lab.tools.tryout.limits import choice, loads
 from lab.tools.tryout.limits.bounds import FULL_NODE
 from lab.tools.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
@@ -14,7 +12,9 @@ from lab.tools.tryout.limits.narration import describe_limit, format_limit
 from lab.tools.tryout.limits.search import EXTENSION, Search
 from lab.tools.tryout.limits.state import LimitSearch, Standing
 from lab.tools.tryout.limits.trials import Target, read_mib
+from lab.tools.tryout.memory import has_pressure_counters
 from lab.tools.tryout.rounds import POD_LEVEL, Round
+from lab.tools.tryout.traffic import Traffic
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.outcome import Cause, decide
 from lab.workloads.watch.wording import describe_outcome

@@ -10,10 +10,10 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.rules.defaults import read_pod
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
-from lab.rules.limit_ranges import describe_constraint, find_violations, read_constraints
-from lab.rules.notation import Notation
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
+from lab.tools.rules.limit_ranges import describe_constraint, find_violations, read_constraints
+from lab.tools.rules.notation import Notation
 from lab.tools.tryout.limits.choice import NO_LIMIT
 from lab.tools.tryout.limits.resources import Limits, apply_changes, list_changes
 from lab.tools.tryout.limits.trials import Target, read_limit_mib

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from lab.rules.defaults import parse_resource_list, require_mapping
-from lab.rules.notation import get_name
+from lab.tools.rules.notation import get_name
 
 Object = Mapping[str, Any]
 

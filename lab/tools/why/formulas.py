@@ -10,7 +10,6 @@ from typing import Any
 from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, QUOTA_STEP_MILLI, milli_cpu_to_shares
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.expected import SIDECAR, NodeRules, iter_containers
-from lab.rules.notation import format_quantity
 from lab.rules.pods import (
     NODE_CRITICAL,
     are_all_containers_limited,
@@ -19,6 +18,7 @@ from lab.rules.pods import (
     compute_pod_limits,
     compute_pod_request,
 )
+from lab.tools.rules.notation import format_quantity
 
 WEIGHTS = {
     LINEAR.name: "1 + (shares - 2) x 9999 / 262142",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.observe.memory import Sample, estimate_peak, find_growth, select_last_instance
+from lab.tools.tryout.memory import Sample, estimate_peak, find_growth, select_last_instance
 
 
 def sample(level, cache_mib=0.0):

@@ -15,8 +15,8 @@ from lab.rules.defaults import (
     list_limit_range_items,
     parse_resource_list,
 )
-from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
 from lab.rules.qos import Behaviour
+from lab.tools.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
 
 
 class Constraint(NamedTuple):
