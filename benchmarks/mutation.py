@@ -61,7 +61,7 @@ AREAS = {
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
     "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
-    "timeline": ({"lab.observe.timeline": ["*"]}, ["tests/observe", "tests/workloads/steps"]),
+    "timeline": ({"lab.workloads.common.timeline": ["*"]}, ["tests/workloads/common", "tests/workloads/steps"]),
     "caveats": (
         {
             "lab.claims.caveats": ["*"],

@@ -16,9 +16,9 @@ from lab.core.model import Cell, Verdict
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.experiment.masking import Masker
-from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Store
+from lab.workloads.common.container_logs import TAIL_LINES, ContainerLog
 from lab.workloads.steps.stage import STAGE
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.values import RECORD as WATCH

@@ -9,9 +9,9 @@ import pytest
 from lab.claims import history
 from lab.cli.main import main
 from lab.core.partial_text import TextReader, find_unknown_part
-from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.reading import read
 from lab.results.store import Store
+from lab.workloads.common.container_logs import TAIL_LINES, ContainerLog
 from tests.conftest import ROOT
 from tests.released.test_released import readings
 

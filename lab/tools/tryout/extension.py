@@ -10,10 +10,10 @@ from dataclasses import replace
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.nodes.host import Command, Deadline
-from lab.observe.timeline import Kind
 from lab.rules.statuses import STARTING
 from lab.stages.common.context import StageContext, poll
 from lab.tools.tryout import volumes
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import read_pod_events
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.history import History

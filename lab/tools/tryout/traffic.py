@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Probe
 from lab.observe.lines import filter_by_kind, parse_records
-from lab.observe.probes import read_schedule
+from lab.workloads.watch.probes import read_schedule
 
 EXTRA_RUNS = 5
 """The kubelet also runs a probe when the pod's status changes, and a hook or a waiting pod may connect too."""

@@ -25,7 +25,6 @@ from lab.rules.defaults import (
     read_pod,
     select_defaulting,
 )
-from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
@@ -53,6 +52,7 @@ from lab.tools.why.mistakes import (
 from lab.tools.why.reasons import CLASSES, Clause, Reason, explain_class
 from lab.tools.why.running import apply_status, classify_recreated, read_resize_state
 from lab.tools.why.volumes import find_oversized_volumes
+from lab.workloads.common.downward_api import find_node_sized_variables
 
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.kubernetes.status import ContainerStatus
-from lab.observe.container_logs import Instance
-from lab.observe.containers import ContainerRecord, Run, count_restarts, find_timing_starvation, select_events
 from lab.observe.pods import Container, ListedPod
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.starved_containers import find_starved_containers
-from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
 from lab.rules.statuses import SIGKILL_EXIT_CODE
+from lab.workloads.common.container_logs import Instance
+from lab.workloads.common.containers import ContainerRecord, Run, count_restarts, find_timing_starvation, select_events
+from lab.workloads.common.starved_containers import find_starved_containers
+from lab.workloads.common.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
 
 _STATUS_PATHS = {"restarts": ("restartCount",), "ready": ("ready",), "started": ("started",)}
 

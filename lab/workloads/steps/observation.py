@@ -12,15 +12,16 @@ from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader, UnknownPart
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
-from lab.observe import container_logs, inside
+from lab.observe import inside
 from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
-from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
+from lab.workloads.common import container_logs
+from lab.workloads.common.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.workloads.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workloads.steps.containers import Ending, StepContainer, read_containers
 from lab.workloads.steps.pod_events import (

@@ -12,7 +12,7 @@ from lab.core.partial_text import PartialList, UnknownPart
 from lab.observe.events import parse_api_events
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
-from lab.observe.timeline import PROBE_KILL_S, Event, Kind, parse_time
+from lab.workloads.common.timeline import PROBE_KILL_S, Event, Kind, parse_time
 
 NAMES = {
     Kind.STARTED: "started",

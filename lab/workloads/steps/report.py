@@ -6,14 +6,14 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 
 from lab.observe.engine import Engine
-from lab.observe.jvm_kills import explain_jvm_kills
 from lab.observe.pods import has_readiness_probes
-from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
+from lab.workloads.common.jvm_kills import explain_jvm_kills
+from lab.workloads.common.timeline import Event, Kind
 from lab.workloads.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.workloads.steps.value_rows import list_value_entries
 

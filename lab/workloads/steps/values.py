@@ -7,12 +7,9 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
-from lab.observe.container_logs import Instance
-from lab.observe.containers import sum_restarts
 from lab.observe.starvation import to_unknown_part
-from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.rules.messages import REJECTED
-from lab.stages.common import container_values, pod_values
+from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
     NOT_COMPARED,
@@ -32,6 +29,10 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_pod,
 )
+from lab.workloads.common import container_values
+from lab.workloads.common.container_logs import Instance
+from lab.workloads.common.containers import sum_restarts
+from lab.workloads.common.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.workloads.steps.containers import Ending, StepContainer, read_gone_containers
 from lab.workloads.steps.hangs import check_hangs, view_hangs
 from lab.workloads.steps.observation import (

@@ -12,13 +12,13 @@ from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
-from lab.observe.timeline import OOM_KILL_MARK
 from lab.stages.common.contention import count_neighbour_processes, order_pods
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
 from lab.stages.common.contract import Setup
 from lab.stages.common.masked_output import mask_output
 from lab.stages.common.real_images import validate_pods
 from lab.stages.common.startup import StartWatch
+from lab.workloads.common.timeline import OOM_KILL_MARK
 from lab.workloads.watch.helm_hooks import POST_INSTALL, PRE_INSTALL
 from lab.workloads.watch.history import History
 

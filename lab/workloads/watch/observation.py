@@ -9,15 +9,15 @@ from dataclasses import dataclass, field
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object, list_mappings
-from lab.observe.containers import ContainerRecord
-from lab.observe.probes import OpenProbe, ProbeState
 from lab.observe.starvation import Starvation
-from lab.observe.timeline import Event, Kind
 from lab.rules.defaults import read_pod
-from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
 from lab.stages.common.admission import Admission
 from lab.stages.common.contention import MachineLoad
+from lab.workloads.common.containers import ContainerRecord
+from lab.workloads.common.downward_api import find_node_sized_variables
+from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.watch.probes import OpenProbe, ProbeState
 from lab.workloads.watch.shutdown import Shutdown
 
 FULL = 0.9

@@ -14,14 +14,14 @@ from dataclasses import dataclass, replace
 
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
 from lab.observe.events import Hook, Probe
-from lab.observe.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule
 from lab.observe.starvation import Cause as StarvationCause
 from lab.observe.starvation import Starvation
-from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.statuses import REMOVED, START_ERROR
+from lab.workloads.common.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations, Peers
 from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
+from lab.workloads.watch.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule
 from lab.workloads.watch.shutdown import DEFAULT_GRACE_S
 
 BARE_POD = Expectations()

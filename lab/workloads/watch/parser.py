@@ -11,25 +11,25 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
 from lab.kubernetes.status import ContainerStatus
-from lab.observe.container_logs import ContainerLog
-from lab.observe.containers import Run, count_restarts, find_timing_starvation, select_events
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
-from lab.observe.jvm_kills import explain_jvm_kills
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
-from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.starved_containers import find_starved_containers
-from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import IMAGE_FAULTS, describe_hook, explain_stuck, find_running_hook
+from lab.workloads.common.container_logs import ContainerLog
+from lab.workloads.common.containers import Run, count_restarts, find_timing_starvation, select_events
+from lab.workloads.common.jvm_kills import explain_jvm_kills
+from lab.workloads.common.starved_containers import find_starved_containers
+from lab.workloads.common.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.workloads.watch import shutdown
 from lab.workloads.watch.history import History
 from lab.workloads.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
+from lab.workloads.watch.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 
 LEAST_RUN_S = 2.0
 """A container that ran for less has no average CPU usage."""

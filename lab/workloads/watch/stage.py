@@ -10,17 +10,17 @@ from lab.core.texts import printable
 from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.events import Hook, Probe
-from lab.observe.probes import find_port
 from lab.observe.starvation import Starvation
-from lab.observe.timeline import Kind
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.parser import parse
+from lab.workloads.watch.probes import find_port
 from lab.workloads.watch.values import POD, POD_TITLE, RECORD
 from lab.workloads.watch.wording import describe_outcome, format_memory
 

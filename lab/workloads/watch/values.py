@@ -10,10 +10,8 @@ from typing import Any
 
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
-from lab.observe.containers import ContainerRecord, sum_restarts
 from lab.observe.inside import Sourced
 from lab.observe.starvation import to_unknown_part
-from lab.stages.common import container_values
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
@@ -25,6 +23,8 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_repetition,
 )
+from lab.workloads.common import container_values
+from lab.workloads.common.containers import ContainerRecord, sum_restarts
 from lab.workloads.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
 
 POD_TITLE = "(pod)"

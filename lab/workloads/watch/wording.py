@@ -6,8 +6,8 @@ import itertools
 from typing import assert_never
 
 from lab.core.formatting import MIB, count, format_size
-from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER
+from lab.workloads.common.timeline import Kind, Limit
 from lab.workloads.watch.observation import FullVolume, Usage, WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import FAULTS, Assessment, Cause, Indication, Outcome, decide, list_error_codes
 

@@ -10,15 +10,15 @@ import pytest
 
 from lab.nodes.host import LocalHost
 from lab.observe.events import Probe
-from lab.observe.probes import OpenProbe, ProbeState
-from lab.observe.timeline import parse_time
 from lab.tools.tryout import extension, volumes
 from lab.tools.tryout.traffic import parse_ports
+from lab.workloads.common.timeline import parse_time
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import decide
 from lab.workloads.watch.parser import preview
+from lab.workloads.watch.probes import OpenProbe, ProbeState
 from lab.workloads.watch.wording import describe_outcome
 from tests.helpers.raw import edit_pod, read_raw
 

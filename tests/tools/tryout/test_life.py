@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from lab.cli.main import main
-from lab.observe.timeline import Kind
 from lab.tools.tryout.output import cells, shutdown
 from lab.tools.tryout.output.cells import Measurement
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.history import MOST_CHANGES, History
 from lab.workloads.watch.outcome import decide as decide_outcome

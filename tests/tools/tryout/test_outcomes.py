@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from lab.manifest.pods import make_pod_name
-from lab.observe.timeline import Event, Kind, Limit
 from lab.terminal import console
 from lab.tools.tryout.limits.trials import Target, read_trial
 from lab.tools.tryout.output import all_pods, answer, images
 from lab.tools.tryout.rounds import parse_round
+from lab.workloads.common.timeline import Event, Kind, Limit
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.outcome import Assessment, Cause, Outcome, decide

@@ -8,9 +8,9 @@ import pytest
 from lab.claims.language import parse_claims
 from lab.core.old_rules import OldRule
 from lab.experiment import Experiment
-from lab.observe.timeline import Kind
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
+from lab.workloads.common.timeline import Kind
 from lab.workloads.steps.pod_events import NAMES
 from lab.workloads.steps.stage import STAGE
 from tests.conftest import ROOT

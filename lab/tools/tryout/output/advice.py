@@ -11,13 +11,13 @@ from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB, format_size, group_pairs
 from lab.manifest.workloads import list_mappings
-from lab.observe.jvm_kills import LIST_CONTROLLERS
-from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes
 from lab.terminal import console
 from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
+from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
+from lab.workloads.common.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from lab.observe.events import Probe
-from lab.observe.probes import ProbeState
-from lab.observe.timeline import Kind
 from lab.terminal import console
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.observation import WatchedContainer, WatchedPod
+from lab.workloads.watch.probes import ProbeState
 
 
 def list_remarks(pod: WatchedPod) -> list[str]:

@@ -12,7 +12,6 @@ from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.starvation import Starvation
-from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
@@ -25,6 +24,7 @@ from lab.tools.tryout.output.logs import Log
 from lab.tools.tryout.output.table import Line, format_table
 from lab.tools.tryout.rounds import Round, parse_round
 from lab.tools.why.terminal import list_caveats
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import Cause, Indication, Outcome

@@ -12,7 +12,6 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.observe.jvm_kills import LIST_CONTROLLERS
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
@@ -36,6 +35,7 @@ from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import advice, conditions, events, logs, quotas
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.tools.why.terminal import show_caveats
+from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import decide
 

@@ -11,10 +11,10 @@ from rich.text import Text
 from lab.core.model import Raw
 from lab.core.partial_text import TextReader
 from lab.core.texts import printable
-from lab.observe.container_logs import ContainerLog
 from lab.observe.lines import filter_by_kind, parse_records
-from lab.observe.timeline import Event, Kind
 from lab.terminal import console
+from lab.workloads.common.container_logs import ContainerLog
+from lab.workloads.common.timeline import Event, Kind
 from lab.workloads.watch.observation import WatchedContainer
 
 STORED_LINES = 50

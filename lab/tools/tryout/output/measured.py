@@ -13,7 +13,6 @@ from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
 from lab.rules.defaults import read_pod
-from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import Admission, read_admissions
@@ -24,6 +23,7 @@ from lab.tools.tryout.output.table import Line
 from lab.tools.why import tree
 from lab.tools.why.computing import explain
 from lab.tools.why.terminal import list_caveats
+from lab.workloads.common.downward_api import find_node_sized_variables
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,11 +10,11 @@ import pytest
 
 from lab.manifest.pods import make_pod_name
 from lab.observe.events import Probe
-from lab.observe.timeline import Event, Kind
 from lab.rules.expected import INIT
 from lab.terminal import console
 from lab.tools.tryout.output import advice, events, images, logs
 from lab.tools.tryout.rounds import parse_round
+from lab.workloads.common.timeline import Event, Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import ContainerPhase, Usage

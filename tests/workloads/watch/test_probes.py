@@ -3,8 +3,8 @@
 import pytest
 
 from lab.observe.events import Probe
-from lab.observe.probes import Life, ProbeState, find_open_probes
-from lab.observe.timeline import Event, Kind
+from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.watch.probes import Life, ProbeState, find_open_probes
 
 START_S = 1000
 

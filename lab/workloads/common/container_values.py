@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from operator import attrgetter
 
-from lab.observe.containers import ContainerRecord
 from lab.observe.starvation import Starvation, to_unknown_part
 from lab.stages.common.declarations import Field
+from lab.workloads.common.containers import ContainerRecord
 
 
 def _declare(

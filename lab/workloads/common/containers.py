@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.starved_containers import was_killed_by_probe
-from lab.observe.timeline import Event, Kind
 from lab.rules.statuses import LOST, OOM_KILLED
+from lab.workloads.common.starved_containers import was_killed_by_probe
+from lab.workloads.common.timeline import Event, Kind
 
 
 class Run(NamedTuple):

@@ -9,7 +9,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lab.experiment.masking import Masker
-from lab.observe.timeline import Evidence, Timeline
+from lab.workloads.common.timeline import Evidence, Timeline
 from tests.helpers.raw import read_raw
 
 CAPTURES = {name: read_raw(f"tests/data/captures/{name}/raw") for name in ("watch", "life")}
