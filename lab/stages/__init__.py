@@ -1,4 +1,4 @@
-"""The owner's five stages, and the registry of all stages in execution order."""
+"""The five stages of the main job, and the registry of all stages in execution order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-# The input of the files in raw/. tests.image_helper.build_shell_image writes shell.tar.
+# The input of the files in raw/. tests.helpers.images.build_shell_image writes shell.tar.
 #   lab try pods.yaml --real-images --image-archive lab.local/shell:1=shell.tar --duration 50 --versions v1.37.1 --results DIR
 ---
 # Runs and logs values.
