@@ -35,6 +35,7 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
+from lab.stages.cpu import report as cpu_report
 from lab.terminal import console
 from lab.workloads.steps.values import SHUTDOWN
 from tests.helpers import bundled_results
@@ -110,7 +111,7 @@ AFTER = "v1.37.1"
 def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
     changed = Stamp(inputs={**attempt(AFTER, "class").stamp.inputs, "manifest/be": "0" * 64})
     newer = attempt(AFTER, "class", stamp=changed, started="2026-12-18T10:00:00+00:00")
-    with pytest.raises(ResultsError, match=r"v1.34.12 class attempt 1 .*v1.37.1.* manifest/be"):
+    with pytest.raises(ResultsError, match=r"(?s)v1.34.12 class attempt 1 .*v1.37.1.* manifest/be"):
         select([attempt(BEFORE, "class"), newer])
 
 
@@ -633,3 +634,11 @@ def test_control_characters_in_labels_leave_the_svg_files_well_formed():
     )
     for name, data in pictures.render_files(analysis).items():
         assert name.endswith(".png") or ElementTree.fromstring(data).tag.endswith("svg")
+
+
+def test_the_chart_keeps_ratios_on_both_sides_of_ten_percent_apart(monkeypatch):
+    analysis = build_analysis(attempt("v1.36.5", "cpu"), attempt("v1.36.5", "cpu", cell=cell_of(AFTER)))
+    ratios = iter([0.0951, 0.1049])
+    monkeypatch.setattr(cpu_report, "compute_ratio", lambda _: next(ratios))
+    (axes,) = pictures.draw(analysis, analysis.group.comparisons["cpu"]).axes
+    assert [text.get_text() for text in axes.texts] == ["9.5%", "10.5%"]

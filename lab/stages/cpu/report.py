@@ -233,4 +233,4 @@ def _draw_cell(axes: Any, y: int, shares: Shares, pods: Labels) -> None:
         axes.plot(cores, [y] * len(cores), linestyle="none", label=label, color=f"C{index}", marker=marker)
     ratio = compute_ratio(shares)
     if ratio is not None and len(received) > 1:
-        axes.annotate(f"{ratio:.0%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")
+        axes.annotate(f"{ratio:.1%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")
