@@ -5,12 +5,13 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import Effect
 from lab.report.result_line import describe_result
 from lab.results.reading import Reading
 from lab.stages import by_name
-from tests.helpers.captures import cell_of, claims, load
+from tests.helpers.captures import ROOT, cell_of, claims, load
 
 OLD = "v1.34.12"
 NEW = "v1.37.1"
@@ -36,35 +37,52 @@ def describe(version, stage, given, *, problem="", warning=""):
 
 @pytest.mark.parametrize(("version", "qos"), [(OLD, "BestEffort"), (NEW, "Burstable")])
 def test_the_class_stage_gives_the_class(version, qos):
-    expected = f"class: 3 claims held. Its QoS class, when its containers request CPU and memory: {qos}"
+    label = "Its QoS class, when its containers request CPU and memory"
+    expected = f'the class stage ended with 3 claims held, and found "{qos}" for "{label}".'
     assert describe(version, "class", claims()) == expected
+
+
+def test_no_shipped_label_adds_a_colon_except_in_code():
+    labels = []
+    for file in [ROOT / "CLAIM.md", *ROOT.glob("experiments/*/CLAIM.md")]:
+        labels += [claim.effect.label for claim in history.read_valid_claims(file).claims if claim.effect]
+    assert any(": " in label for label in labels)
+    for label in labels:
+        line = describe(OLD, "class", [replace(GOOD, effect=replace(GOOD.effect, label=label))])
+        code = "".join(label.split("`")[1::2])
+        assert line.count(":") == code.count(":"), line
 
 
 def test_bad_effects_are_never_cut_off():
     bad = replace(HELD, effect=Effect(label="Is `killed`", show="'twice'", good="False"))
     line = describe(OLD, "class", [GOOD, GOOD, GOOD, bad])
-    assert line == "class: 4 claims held. Is killed: twice; Survives: yes; Survives: yes; and 1 more"
+    assert line.endswith('found "twice" for "Is killed", "yes" for "Survives", "yes" for "Survives", and 1 more.')
 
 
 def test_held_claims_without_an_effect_give_their_titles():
     elsewhere = replace(HELD, id="other", title="Not here", when="False")
-    assert describe(OLD, "class", [HELD, elsewhere]) == "class: 1 claim held. It is small"
+    assert (
+        describe(OLD, "class", [HELD, elsewhere])
+        == 'the class stage ended with 1 claim held, and confirmed "It is small".'
+    )
 
 
 def test_a_falsified_claim_comes_before_a_good_effect():
     line = describe(OLD, "class", [GOOD, MISSED, FALSIFIED])
-    assert line == "class: 1 of 3 claims FALSIFIED (wrong), 1 of 3 claims MISSED (close). Survives: yes"
+    assert line.endswith(
+        '1 of 3 claims FALSIFIED (wrong), 1 of 3 claims MISSED (close), and found "yes" for "Survives".'
+    )
 
 
 def test_a_falsified_claim_without_an_effect_gives_what_was_found():
     line = describe(OLD, "class", [HELD, FALSIFIED])
-    assert line.startswith("class: 1 of 2 claims FALSIFIED (wrong). ")
+    assert line.startswith("the class stage ended with 1 of 2 claims FALSIFIED (wrong), and the reason for wrong is ")
     assert "found pods.be.status_class='BestEffort'" in line
 
 
 def test_an_unknown_claim_gives_its_reason_and_no_effect():
     line = describe(OLD, "class", [GOOD, UNKNOWN])
-    assert line.startswith("class: 1 of 2 claims UNKNOWN (open). ")
+    assert line.startswith("the class stage ended with 1 of 2 claims UNKNOWN (open), and the reason for open is ")
     assert "absent" in line
     assert "Survives" not in line
 
@@ -74,22 +92,22 @@ def test_an_unknown_claim_gives_its_reason_and_no_effect():
     [([], "no result"), ([GOOD], "no result"), ([GOOD, UNKNOWN], "1 of 2 claims UNKNOWN (open)")],
 )
 def test_a_failed_stage_gives_neither_values_nor_held_claims(given, judgements):
-    assert describe(OLD, "class", given, problem="timed out") == f"class: {judgements}; the stage failed"
+    assert describe(OLD, "class", given, problem="timed out") == f"the class stage failed with {judgements}."
 
 
 def test_a_warning_is_mentioned_next_to_the_verdict():
     line = describe(OLD, "class", [GOOD], warning="a probe was removed")
-    assert line == "class: 1 claim held, 1 with a warning. Survives: yes"
+    assert line == 'the class stage ended with 1 claim held, 1 with a warning, and found "yes" for "Survives".'
 
 
 def test_a_stage_without_claims_gives_all_of_a_few_values():
     line = describe(NEW, "quota", [])
-    assert line.startswith("quota: no claims. be, Creation: refused; ")
+    assert line.startswith('the quota stage ended with no claims, and found "refused" for "be, Creation", ')
     assert line.count("Creation") == 6
 
 
 def test_a_stage_without_claims_gives_only_the_bad_ones_of_many_values():
-    assert describe(NEW, "class", []) == "class: no claims. Its tables have 6 values"
+    assert describe(NEW, "class", []) == "the class stage ended with no claims, and found 6 values."
     assert describe(OLD, "class", []).endswith(
-        "among them emp-burstable, status.qosClass: BestEffort; emp-guaranteed, status.qosClass: BestEffort"
+        '"BestEffort" for "emp-burstable, status.qosClass", "BestEffort" for "emp-guaranteed, status.qosClass".'
     )

@@ -12,7 +12,7 @@ from lab.stages.common.contract import Options
 from lab.terminal.progress import TerminalDisplay
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
-RESULT = "class: 3 claims held. Its QoS class, when its containers request CPU and memory"
+RESULT = 'the class stage ended with 3 claims held, and found "{}" for "Its QoS class, when its containers request CPU and memory".'
 
 
 @pytest.fixture
@@ -35,8 +35,8 @@ def test_parallel_nodes_give_each_result_once_and_before_their_next_stage(announ
     run(both, announcing)
 
     lines = read_lines(capfd)
-    assert lines.index(f"v1.34.12: {RESULT}: BestEffort") < lines.index("v1.34.12: kernel")
-    assert lines.index(f"v1.37.1: {RESULT}: Burstable") < lines.index("v1.37.1: kernel")
+    assert lines.index(f"v1.34.12: {RESULT.format('BestEffort')}") < lines.index("v1.34.12: kernel")
+    assert lines.index(f"v1.37.1: {RESULT.format('Burstable')}") < lines.index("v1.37.1: kernel")
     assert len(lines) == len(set(lines))
 
 
@@ -54,7 +54,7 @@ def test_a_failed_stage_gives_its_cause_once(announcing, capfd):
 
     lines = read_lines(capfd)
     assert sum("no pod came up" in line for line in lines) == 1
-    assert sum(line.startswith("v1.34.12: class: 3 of 3 claims UNKNOWN") for line in lines) == 1
+    assert sum(line.startswith("v1.34.12: the class stage failed with 3 of 3 claims UNKNOWN") for line in lines) == 1
 
 
 def test_other_commands_get_only_the_activities(announcing, capfd):
@@ -74,4 +74,4 @@ def test_results_from_a_worker_are_given_when_they_arrive(announcing, capfd, tmp
 
     machines._receive_results(task, OLD, measured, announcing)
 
-    assert read_lines(capfd)[-1] == f"v1.34.12: {RESULT}: BestEffort"
+    assert read_lines(capfd)[-1] == f"v1.34.12: {RESULT.format('BestEffort')}"
