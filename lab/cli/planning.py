@@ -31,7 +31,8 @@ def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Pl
     from lab.runner.cells import apply_path, make_cells
     from lab.runner.validation import check_provider, choose_distro
 
-    experiment = Experiment.find(flags.folder)
+    versions = _split_values(flags.versions)
+    experiment = Experiment.find(flags.folder, versions)
     if warns and experiment.node.real_images:
         warn_about_real_images(flags.artifacts)
     preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
@@ -39,7 +40,6 @@ def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Pl
     distro = choose_distro(provider, flags.distro)
     check_provider(provider, distro, experiment, flags.parallel)
 
-    versions = _split_values(flags.versions)
     gates = flags.gate or []
     stages = _split_values(flags.stages)
     legs = _choose_gate_legs(flags, preset)

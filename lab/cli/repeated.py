@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import copy
+import shlex
 from typing import Any
 
 from typer.core import TyperCommand, TyperOption
 
+from lab.cli.commas import join_lists
+from lab.core.model import UsageError
 from lab.terminal import console
 
 
 class WarningCommand(TyperCommand):
-    """A subcommand that names the values that it ignores."""
+    """A subcommand that names the values that it ignores, and corrects a list without commas."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the arguments as usual, then warn."""
+        if not ctx.resilient_parsing:
+            self._require_commas(args)
         rest = super().parse_args(ctx, list(args))
         if ctx.resilient_parsing:
             return rest
@@ -27,6 +32,15 @@ class WarningCommand(TyperCommand):
         if ctx.params.get("all_namespaces") and ctx.params.get("namespace"):
             console.warn(f"--all-namespaces overrides --namespace: ignoring {ctx.params['namespace']}")
         return rest
+
+    def _require_commas(self, args: list[str]) -> None:
+        options = []
+        for parameter in self.params:
+            options += parameter.opts
+        joined = join_lists(args, options)
+        if joined != args:
+            command = shlex.join(["lab", str(self.name), *joined])
+            raise UsageError(f"a list needs commas between its items, and no spaces:\n  {command}")
 
     def _collect_values(self, ctx: Any, args: list[str]) -> dict[str, list[str]]:
         """Return all values of the options that keep only their last, by parsing as if they kept all."""

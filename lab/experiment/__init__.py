@@ -177,9 +177,9 @@ class Experiment:
         return experiment
 
     @classmethod
-    def find(cls, path: Path | None) -> Experiment:
+    def find(cls, path: Path | None, versions: Sequence[str] = ()) -> Experiment:
         """Load the experiment at ``path``, else in the working directory or a parent, else the bundled one."""
-        if folder := find_folder(path):
+        if folder := find_folder(path, versions):
             return cls.load(folder)
         return replace(cls.load(BUNDLED), results=Path("results"))
 
@@ -387,8 +387,13 @@ class Experiment:
         return to_tuple(self.get_settings(stage).objects, default)
 
 
-def find_folder(path: Path | None) -> Path | None:
-    """Return ``path``, else the working directory or the parent that has a CLAIM.md, else None."""
+def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
+    """Return ``path``, else the working directory or the parent that has a CLAIM.md, else None.
+
+    ``versions`` are those that the user has asked for, which an error repeats in the command that it suggests.
+    """
+    if path and path.exists() and not path.is_dir():
+        raise UsageError(f"{path} is a file, not the folder of an experiment. {_advise_on_file(path, versions)}")
     if path and not path.is_dir():
         raise UsageError(f"folder {path} does not exist")
     candidates = [path] if path else [Path.cwd(), *Path.cwd().parents]
@@ -398,6 +403,17 @@ def find_folder(path: Path | None) -> Path | None:
     if path:
         raise UsageError(f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`")
     return None
+
+
+def _advise_on_file(file: Path, versions: Sequence[str]) -> str:
+    folder = file.parent.parent if file.parent.name in ("manifests", "results") else file.parent
+    is_part = folder != file.parent or file.name == "CLAIM.md"
+    if is_part and (folder / "CLAIM.md").exists():
+        return f"Name its folder instead: {shlex.quote(str(folder))}"
+    command = ["lab", "try", str(file)]
+    if versions:
+        command += ["--versions", ",".join(versions)]
+    return f"To measure the pods of a manifest, run:\n  {shlex.join(command)}"
 
 
 def _build_cases(manifests: Manifests) -> dict[str, Case]:

@@ -1,0 +1,54 @@
+"""Recognize a list that was typed with spaces, whose second item would pass for a folder or a file."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Collection, Sequence
+
+_VERSION = re.compile(r"v?\d+\.\d+(\.\d+)?([-+][\w.+-]+)?")
+
+
+def _is_version(text: str) -> bool:
+    return _VERSION.fullmatch(text) is not None
+
+
+def _is_stage(text: str) -> bool:
+    from lab.stages import by_name
+
+    return text in by_name
+
+
+_LISTS = {"--versions": _is_version, "--path": _is_version, "--stages": _is_stage, "--stage": _is_stage}
+"""The options that take a list, and the test for an item."""
+
+
+def join_lists(arguments: Sequence[str], options: Collection[str]) -> list[str]:
+    """Return the arguments with commas between the items of each list. ``options`` are those of the subcommand.
+
+    >>> join_lists(["--versions", "1.34,", "1.36", "1.37", "my-question"], ["--versions"])
+    ['--versions', '1.34,1.36,1.37', 'my-question']
+    """
+    joined: list[str] = []
+    for argument in arguments:
+        option = _find_open_list(joined)
+        if option in options and _continues_list(argument, option):
+            joined[-1] = f"{joined[-1].rstrip(',')},{argument.strip(',')}".rstrip(",")
+        else:
+            joined.append(argument)
+    return joined
+
+
+def _find_open_list(arguments: Sequence[str]) -> str:
+    """Return the option whose list is the last of these arguments, or an empty string."""
+    for option in _LISTS:
+        if arguments[-2:-1] == [option] or (arguments and arguments[-1].startswith(f"{option}=")):
+            return option
+    return ""
+
+
+def _continues_list(argument: str, option: str) -> bool:
+    """An experiment or a manifest may have the name of a stage or of a version."""
+    if not argument or argument.startswith("-") or os.path.lexists(argument):
+        return False
+    return all(_LISTS[option](item) for item in argument.split(",") if item)
