@@ -8,12 +8,16 @@ from pathlib import Path
 
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
+from lab.cli.provider_options import NodeFlags
+from lab.cli.refusal import explain_refusal
+from lab.cli.run_options import Flags
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
 from lab.report.analysis import Analysis, build_analyses
 from lab.report.selection import Selection, select
 from lab.results import migration
+from lab.results.choice import MixedInputsError
 from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
@@ -28,7 +32,7 @@ UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
 def open_results(path: Path | None, results: Path | None) -> tuple[Reader, Store]:
     """Return a reader for the experiment at ``path``, and its results or those in ``results``."""
     experiment = _load_experiment(path)
-    return Reader(experiment), Store(results or experiment.results)
+    return Reader(experiment, Flags(folder=path)), Store(results or experiment.results)
 
 
 def _load_experiment(path: Path | None) -> Experiment:
@@ -47,10 +51,15 @@ class Reader:
     """Judges and selects attempts, and prints each warning once.
 
     An experiment ``is_validated`` if a run has checked its files and printed their warnings.
+    ``flags`` and ``nodes`` are the user's arguments, for the command that ends a refusal to mix.
     """
 
-    def __init__(self, experiment: Experiment, *, is_validated: bool = False) -> None:
+    def __init__(
+        self, experiment: Experiment, flags: Flags, nodes: NodeFlags | None = None, *, is_validated: bool = False
+    ) -> None:
         self.experiment = experiment
+        self._flags = flags
+        self._nodes = nodes
         self._is_validated = is_validated
         self._warned: set[str] = set()
         self._errors: list[str] = []
@@ -105,11 +114,16 @@ class Reader:
     def read_analyses(self, store: Store, *, migrate: bool = False) -> tuple[list[Analysis], Selection]:
         """Judge all stored attempts, and select those that reports show."""
         file, readings = self.read_attempts(store, migrate=migrate)
-        return self.select(file, readings)
+        return self.select(store, file, readings)
 
-    def select(self, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Analysis], Selection]:
-        """Select the attempts that reports show."""
-        selection = select(readings, self.experiment)
+    def select(self, store: Store, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Analysis], Selection]:
+        """Select the attempts of a store that reports show."""
+        try:
+            selection = select(readings, self.experiment)
+        except MixedInputsError as error:
+            is_own = store.root.resolve() == self.experiment.results.resolve()
+            flags = replace(self._flags, results=None if is_own else store.root)
+            raise ResultsError(explain_refusal(error, flags, self._nodes)) from error
         analyses = []
         for analysis in build_analyses(selection.groups, file.claims, self.experiment, file.heading):
             self._warn(text.replace("`", "") for text in analysis.list_changes())

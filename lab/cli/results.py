@@ -254,7 +254,7 @@ def judge(
     if dry_run:
         console.show(f"{len(readings)} attempts are intact.")
     else:
-        analyses, selection = reader.select(file, readings)
+        analyses, selection = reader.select(store, file, readings)
         write_reports(reader.experiment, store, analyses, selection)
         _show_conclusion(analyses, selection, store)
     return EXIT_OK

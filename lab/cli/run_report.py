@@ -131,7 +131,7 @@ class RunReport:
             return
         for reason in _list_exclusion_reasons(readings):
             self._say(f"Not counted: {reason}.")
-        analyses, selection = update_summary(self.lab)
+        analyses, selection = update_summary(self.lab, self.flags, self.nodes)
         if set_aside := selection.describe_set_aside():
             self._say(set_aside)
         superseded = [analysis for analysis in analyses if analysis.group.is_superseded]
@@ -221,9 +221,9 @@ def _describe_reuse(reused: Sequence[Attempt], total: int) -> str:
     return f"{sentence} Omit it to measure them yourself." if reference else sentence
 
 
-def update_summary(lab: Lab) -> tuple[list[Analysis], Selection]:
+def update_summary(lab: Lab, flags: Flags, nodes: NodeFlags) -> tuple[list[Analysis], Selection]:
     """Read all stored results, print the warnings about them and write the reports."""
-    reader = Reader(lab.experiment, is_validated=True)
+    reader = Reader(lab.experiment, flags, nodes, is_validated=True)
     analyses, selection = reader.read_analyses(lab.store, migrate=True)
     write_reports(lab.experiment, lab.store, analyses, selection)
     return analyses, selection

@@ -235,6 +235,11 @@ class Cell:
             flags += ["--gate", str(gate)]
         return flags
 
+    @property
+    def leg(self) -> str:
+        """The value of ``--gate-leg`` that selects this cell, if it has changes."""
+        return f"{self.version}:{','.join(self.changes)}"
+
     def gate(self, name: str, component: str, default: bool) -> bool:
         """Return the value of a feature gate configured for ``component``, or ``default``."""
         return self.select_gates(component).get(name, default)

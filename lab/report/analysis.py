@@ -373,7 +373,7 @@ def _format_run_command(cells: Sequence[Cell], stages: Iterable[str]) -> str:
         words += ["--versions", ",".join(versions)]
     for cell in cells:
         if cell.changes:
-            words += ["--gate-leg", f"{cell.version}:{','.join(cell.changes)}"]
+            words += ["--gate-leg", cell.leg]
     words += ["--stages", ",".join(dict.fromkeys(stages))]
     return " ".join(words)
 

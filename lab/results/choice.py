@@ -10,7 +10,8 @@ if the user has none. For example, after ``lab run --versions v1.37.1 --reps 1``
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import textwrap
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -18,12 +19,22 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
-from lab.results.identity.compare import Identity, compare
+from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify, list_changes
 from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]
 Stored = TypeVar("Stored", bound=Attempt)
+MESSAGE_COLUMNS = 80
+"""A terminal would break a longer line of an error inside a word."""
+
+
+class MixedInputsError(ResultsError):
+    """The refusal to mix. Each of ``tables`` has all attempts of a stage and environment whose inputs differ."""
+
+    def __init__(self, message: str, tables: Sequence[Sequence[Attempt]]) -> None:
+        super().__init__(message)
+        self.tables = tables
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,30 +92,51 @@ def _list_other_inputs(reference: Attempt, chosen: Sequence[Attempt], experiment
 
 
 def require_same_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> None:
-    """Raise ResultsError if attempts of one stage and environment have different inputs."""
-    if problems := explain_other_inputs(chosen, experiment):
-        advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
-        raise ResultsError("\n".join([*problems, advice]))
+    """Raise MixedInputsError if attempts of one stage and environment have different inputs."""
+    problems = []
+    mixed = []
+    for table in _group_tables(chosen):
+        if lines := _explain_table(table, experiment):
+            problems += lines
+            mixed.append(table)
+    if mixed:
+        raise MixedInputsError("\n".join(problems), mixed)
 
 
 def explain_other_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> list[str]:
     """Return lines about the attempts whose inputs differ from those of the newest of their stage and environment."""
     lines = []
-    tables = group_pairs((_get_table_key(attempt), attempt) for attempt in sorted(chosen, key=get_position))
-    for members in tables.values():
-        identities = {attempt.cell.name: identify(attempt, experiment) for attempt in members}
-        lines += _explain_table(members, identities)
+    for table in _group_tables(chosen):
+        lines += _explain_table(table, experiment)
     return lines
 
 
-def _explain_table(attempts: Sequence[Attempt], identities: Mapping[str, Identity]) -> list[str]:
+def format_detail(text: str) -> str:
+    """Indent and wrap a sentence that follows the first line of an error."""
+    return textwrap.fill(
+        text,
+        MESSAGE_COLUMNS,
+        initial_indent="  ",
+        subsequent_indent="    ",
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+
+
+def _group_tables(chosen: Iterable[Attempt]) -> list[list[Attempt]]:
+    tables = group_pairs((_get_table_key(attempt), attempt) for attempt in sorted(chosen, key=get_position))
+    return list(tables.values())
+
+
+def _explain_table(attempts: Sequence[Attempt], experiment: Experiment) -> list[str]:
+    identities = {attempt.cell.name: identify(attempt, experiment) for attempt in attempts}
     newest = min(attempts, key=rank)
     lines = []
     for attempt in attempts:
         difference = compare(identities[attempt.cell.name], identities[newest.cell.name])
         if difference.inputs:
             names = ", ".join(difference.inputs)
-            lines.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {names}")
+            lines.append(format_detail(f"{format_attempt(attempt)} differs from {format_attempt(newest)} in {names}"))
     if not lines:
         return []
     return [f"stage {newest.stage}: results of different inputs cannot share a table", *lines]

@@ -45,7 +45,7 @@ def measure(version, stage="class", *, results="results", started=LATER, engine=
         for attempt in bundled_results.list_attempts()
         if (attempt.cell.label, attempt.stage) == (version, stage)
     ]
-    facts = shipped.environment.must_agree | ({"engine": engine} if engine else {})
+    facts = shipped.environment.must_agree | ({"engine": engine} if engine else {}) | more.pop("facts", {})
     writer = Store(Path(results)).begin(
         cell=shipped.cell,
         stage=stage,

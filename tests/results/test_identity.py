@@ -336,7 +336,7 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
 def test_attempts_of_different_inputs_never_share_a_table(make_lab, is_edited_again):
     measure(make_lab(), NEW, day=1)
     measure(make_lab(EDITED_WEB), OLD, day=2)
-    with pytest.raises(ResultsError, match=r"v1\.37\.1.* differs from .*v1\.34\.12.* manifest/web"):
+    with pytest.raises(ResultsError, match=r"(?s)v1\.37\.1.* differs from .*v1\.34\.12.* manifest/web"):
         select_stored(make_lab(WEB.replace("100m", "300m") if is_edited_again else EDITED_WEB))
 
 

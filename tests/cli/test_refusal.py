@@ -1,0 +1,71 @@
+"""The refusal to mix ends with a command that ends it."""
+
+import shlex
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import EXIT_OK, EXIT_RESULTS
+from tests.cli.test_current_results import edit
+from tests.cli.test_reference import clone, measure  # noqa: F401
+
+LEG = "v1.37.1:MemoryQoS=true"
+
+
+def refuse(capfd, *arguments):
+    """Return the refusal, and the arguments of its command as a shell reads them."""
+    capfd.readouterr()
+    assert main(list(arguments)) == EXIT_RESULTS
+    refusal = "error: stage" + capfd.readouterr().err.partition("error: stage")[2]
+    _, _, command = refusal.replace("\\\n", "").rpartition("\n  lab ")
+    return refusal, shlex.split(command)
+
+
+@pytest.mark.parametrize("subcommand", ["run", "summary", "judge"])
+@pytest.mark.parametrize("is_reverted", [False, True])
+def test_the_command_measures_only_what_is_outdated(experiment, node, capfd, monkeypatch, subcommand, is_reverted):
+    monkeypatch.chdir(experiment.folder.parent)
+    location = ["question", "--results", "my results"]
+    run = ["run", *location, "--stages", "class", "--provider", "local"]
+    pods = experiment.folder / "manifests/pods.yaml"
+    assert main([*run, "--versions", "v1.37.1", "--gate-leg", LEG]) == EXIT_OK
+    edit(pods, "100m", "200m")
+    refusal, command = refuse(capfd, *run, "--versions", "v1.37.2")
+    monkeypatch.setenv("DIGITALOCEAN_TOKEN", "unused")
+    if is_reverted:
+        edit(pods, "200m", "100m")
+    if subcommand != "run":
+        refusal, command = refuse(capfd, subcommand, *location)
+
+    assert max(map(len, refusal.splitlines())) <= 80
+    assert command[command.index("--provider") + 1] == "local"
+    assert main(command) == EXIT_OK
+    assert node.count_nodes() == 3 + (1 if is_reverted else 2)
+    assert main(["summary", *location]) == EXIT_OK
+
+
+def test_the_command_has_the_repetitions_of_the_newest_attempt(clone, capfd):  # noqa: F811
+    measure("v1.34.12", "cpu")
+    measure("v1.37.1", "cpu", started="2027-02-01T00:00:00.000+00:00", inputs={"param/pairs": 5})
+    _, command = refuse(capfd, "summary")
+    assert shlex.join(command) == "run --versions v1.34.12,v1.37.1 --stages cpu --missing --reps 5 --provider local"
+
+
+def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
+    for engine, version in (("kvm", "v1.34.12"), ("user-mode", "v1.36.5")):
+        measure(version, "cpu", engine=engine)
+        measure("v1.37.1", "cpu", engine=engine, inputs={"param/pairs": 5})
+    refusal, _ = refuse(capfd, "summary")
+    assert "--versions v1.34.12,v1.37.1 " in refusal
+    assert "--versions v1.36.5,v1.37.1 " in refusal
+
+
+@pytest.mark.parametrize(
+    ("provider", "ending"),
+    [("host", "--provider host --host USER@ADDRESS"), ("qemu", "Move the older attempts to another results folder.")],
+)
+def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, ending):  # noqa: F811
+    measure("v1.34.12", "cpu", facts={"provider": provider})
+    measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
+    refusal, _ = refuse(capfd, "summary")
+    assert " ".join(refusal.replace("\\\n", "").split()).endswith(ending)
