@@ -91,7 +91,7 @@ run: packages .venv/.installed ## take a quick look on local nodes: v1.37.1 with
 article: $(ARTICLE_PACKAGES) .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
 
-experiments: packages .venv/.installed ## run every experiment on VERSIONS, on local nodes, and list the claims that do not hold
+experiments: packages .venv/.installed ## run every experiment on VERSIONS, on local nodes, and list the claims that do not hold and the values that changed
 	$(BIN)/python -m lab.cli.experiments $(VERSIONS)
 
 summary: .venv/.installed ## regenerate summary.md from stored results

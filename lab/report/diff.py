@@ -40,6 +40,7 @@ class Quantity:
     b: tuple[Point, ...]
     versions: tuple[str, ...]
     change: str
+    rule: Rule = EXACT
     reference: tuple[bool, bool] = (False, False)
     """For each side, whether the value came with the lab."""
 
@@ -207,6 +208,7 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
             b=values.b,
             versions=tuple(versions),
             change=classify_change(values.a, values.b, values.rule, values.unit),
+            rule=values.rule,
             reference=values.reference,
         )
         rows.append(row)
@@ -335,6 +337,17 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
     return "slight" if is_single_timing else "changed"
 
 
+def is_same_change(first: Quantity, second: Quantity) -> bool:
+    """Return whether two measurements of a changed quantity agree.
+
+    An exact value must have the same two values again. A sample that fell from 0.6 to 0.1 and then from 0.5 to 0.2 also
+    agrees, because it has changed even if both measurements count as repetitions.
+    """
+    if first.rule.is_sampled and _get_numbers([*first.a, *first.b]):
+        return classify_change(first.a + second.a, first.b + second.b, first.rule, first.unit) == "changed"
+    return set(first.a) == set(second.a) and set(first.b) == set(second.b)
+
+
 def _do_ranges_overlap(left: Sequence[float], right: Sequence[float]) -> bool:
     start = max(min(left), min(right))
     end = min(max(left), max(right))
@@ -388,8 +401,8 @@ def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, li
             _get_owner(pod, labels),
             quantity,
             ", ".join(row.versions),
-            _mark(_format_points(row.a, row.unit), diff.a, row.reference[0]),
-            _mark(_format_points(row.b, row.unit), diff.b, row.reference[1]),
+            _mark(format_points(row.a, row.unit), diff.a, row.reference[0]),
+            _mark(format_points(row.b, row.unit), diff.b, row.reference[1]),
         ]
         by_stage.setdefault(stage, []).append(texts)
     return by_stage
@@ -435,7 +448,7 @@ def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]])
     return table([*headers, *names], without_version)
 
 
-def _format_points(points: Sequence[Point], unit: str) -> str:
+def format_points(points: Sequence[Point], unit: str) -> str:
     """Format a single value, distinct strings, or the median and range."""
     numbers = _get_numbers(points)
     if len(set(points)) == 1 or not numbers:

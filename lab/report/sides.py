@@ -17,6 +17,8 @@ from lab.report.frames import list_values
 from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
+from lab.stages import by_name
+from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Rule
 
 Point = float | int | str
@@ -85,8 +87,7 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
     """Collect the results of some cells from the analyses of one environment."""
     attempts = _list_attempts(analyses, cells)
     observed = [attempt for attempt in attempts if attempt.observation is not None]
-    values = list_values(observed, analyses[0].stages)
-    values = values.loc[[rule.is_compared for rule in values.rule]]
+    values = _list_compared_values(observed, analyses[0].stages)
     inputs = dict(analyses[0].group.facts)
     for attempt in observed:
         inputs |= get_parameters(attempt)
@@ -101,6 +102,18 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
     used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
     origins = dict.fromkeys(analysis.describe_run() for analysis in used)
     return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
+
+
+def build_attempt_side(attempt: Reading) -> Side:
+    """Collect the values of one attempt."""
+    results = _collect_points(attempt.cell, _list_compared_values([attempt], by_name))
+    cell = replace(results, attempts={attempt.stage: attempt})
+    return Side(name=attempt.cell.label, cells=[cell], inputs={})
+
+
+def _list_compared_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
+    values = list_values(attempts, stages)
+    return values.loc[[rule.is_compared for rule in values.rule]]
 
 
 def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:

@@ -11,7 +11,7 @@ local node and one of a busy droplet, it could have:
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 
 from lab.experiment import Experiment
 from lab.results.identity import node_setup
@@ -72,6 +72,12 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
         circumstances=(*_format_software(first, second), *_format_parallel_nodes(first, second)),
     )
     return combine([differences, list_doubts(first), list_doubts(second)])
+
+
+def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
+    """Return what differs between two attempts except Kubernetes and the number of nodes that ran beside them."""
+    differences = contrast(first, second, experiment)
+    return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:

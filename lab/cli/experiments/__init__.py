@@ -1,1 +1,1 @@
-"""`make experiments`: run every experiment of a clone on some versions, and list the claims that do not hold."""
+"""`make experiments`: run every experiment of a clone on some versions, and list failed claims and changed values."""

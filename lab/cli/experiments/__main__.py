@@ -11,11 +11,11 @@ from pathlib import Path
 from lab.cli.experiments import closing
 from lab.cli.experiments.comparison import compare_claims
 from lab.cli.experiments.jobs import plan_jobs
-from lab.cli.experiments.running import Runner
+from lab.cli.experiments.pairs import plan_pairs
+from lab.cli.experiments.rounds import Rounds
 from lab.cli.setup import open_releases, warn_about_real_images
 from lab.core import model
 from lab.core.files import explain_os_error
-from lab.core.formatting import count
 from lab.core.model import Interrupted, LabError, UsageError
 from lab.terminal import console
 
@@ -48,31 +48,36 @@ def _check_versions(texts: Sequence[str]) -> int:
         raise UsageError("no experiment can run")
     if any(job.lab.experiment.node.real_images for job in jobs):
         warn_about_real_images(artifacts)
-    # Without its binaries, every job of a version would fail in the same way.
-    for job in {job.cell: job for job in jobs if job.plan_rest().stages}.values():
-        job.lab.kubernetes.prepare(job.cell, job.lab.provider.name)
-    runner = Runner(jobs)
-    finished = sum(not job.plan_rest().stages for job in jobs)
-    rest = runner.describe_rest() if finished < len(jobs) else "nothing is missing"
-    console.say(f"{count(finished, 'run')} finished earlier, {len(skipped)} cannot start, {rest}")
+    pairs, unpaired = plan_pairs(jobs)
+    rounds = Rounds()
     try:
-        runner.run()
+        rounds.measure_versions(jobs, pairs, len(skipped))
+        findings = rounds.confirm_changes(pairs)
     except Interrupted as error:
         console.print_error(f"{error}; the same command continues with what is missing")
         return error.exit_code
+    exit_codes = rounds.runner.exit_codes
     comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
     closing.show_claims(comparisons, skipped)
-    closing.show_omissions(jobs, runner.exit_codes, skipped)
+    closing.show_changes(pairs, findings, [*unpaired, *rounds.unavailable])
+    closing.show_omissions(rounds.started, exit_codes, skipped)
     codes = [entry.exit_code for entry in skipped]
-    for history in runner.exit_codes.values():
-        # A repetition can make up for a failed node, but not for one that was left behind.
-        codes += [code for code in history if code in _LASTING_FAILURES]
-        codes += [model.EXIT_NODE] if history[-1] == model.EXIT_NODE else []
+    for job in jobs:
+        codes += _list_failures(exit_codes.get(job.title, []))
+    # Baselines and repetitions decide no claim, but no node may be left behind in silence.
+    codes += [model.EXIT_LEFT_BEHIND for history in exit_codes.values() if model.EXIT_LEFT_BEHIND in history]
     codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
     if any(job.plan_rest().stages for job in jobs):
-        console.show("\nThe same command measures what is missing or unknown again.")
         codes.append(model.EXIT_UNKNOWN)
+    if any(job.plan_rest().stages for job in rounds.started):
+        console.show("\nThe same command measures what is missing or unknown again.")
     return model.combine_exit_codes(codes)
+
+
+def _list_failures(history: Sequence[int]) -> list[int]:
+    """A second run can make up for a failed node, but not for one that was left behind."""
+    codes = [code for code in history if code in _LASTING_FAILURES]
+    return [*codes, model.EXIT_NODE] if history and history[-1] == model.EXIT_NODE else codes
 
 
 def _resolve_versions(texts: Sequence[str]) -> list[str]:

@@ -1,14 +1,18 @@
-"""Print the closing table, and what it leaves out."""
+"""Print the closing tables, and what they leave out."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from lab.cli.experiments import changes
+from lab.cli.experiments.changes import Findings, Row
 from lab.cli.experiments.comparison import Comparison, Measured
 from lab.cli.experiments.jobs import Job, Skipped, name_experiment
+from lab.cli.experiments.pairs import Pair
 from lab.cli.experiments.running import locate_log
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
+from lab.report.diff import format_points
 from lab.terminal import console
 
 NOT_MEASURED = "not measured"
@@ -40,6 +44,50 @@ def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -
         "These hold, but are not known to hold on the earlier release:",
         [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry)}" for entry in unconfirmed],
     )
+
+
+def show_changes(pairs: Sequence[Pair], findings: Sequence[Findings], unpaired: Sequence[Skipped]) -> None:
+    """Print the confirmed changes of each version, and what was not compared. ``findings`` are those of the pairs."""
+    versions = [(pair.before.cell.label, pair.now.cell.label) for pair in pairs]
+    for (before, now), parts in group_pairs(zip(versions, findings, strict=True)).items():
+        _show_version_changes(before, now, changes.combine(parts))
+    lines = list(dict.fromkeys(f"{entry.title}: {entry.reason}" for entry in unpaired))
+    gaps = changes.combine(findings).gaps
+    for reason, stages in group_pairs((gap.reason, f"{gap.experiment} ({gap.stage})") for gap in gaps).items():
+        lines.append(f"{reason}: {', '.join(stages)}")
+    _show_list("Values not compared:", lines)
+
+
+def _show_version_changes(before: str, now: str, findings: Findings) -> None:
+    if not findings.compared:
+        return
+    rows = changes.list_rows(findings.changes)
+    values = count(findings.compared, "compared value")
+    if rows:
+        console.show(
+            f"\nFrom {before} to {now}, {len(findings.changes)} of {values} changed in every measurement.\n", "bold"
+        )
+        table = [_format_change(number, row) for number, row in enumerate(rows, start=1)]
+        console.show_table(["", "Quantity", before, now, "Pods", "Example"], table)
+        console.show("\nEvidence:")
+    else:
+        console.show(f"\nFrom {before} to {now}, no change was confirmed in {values}.", "bold")
+    for number, row in enumerate(rows, start=1):
+        console.show_line(f"{number}  {row.example.evidence}")
+    rest = []
+    if findings.unconfirmed:
+        rest.append(f"{count(findings.unconfirmed, 'difference')} that did not repeat")
+    if findings.one_sided:
+        rest.append(f"{count(findings.one_sided, 'value')} measured on one version only")
+    if rest:
+        console.show(f"Not listed: {', and '.join(rest)}.")
+
+
+def _format_change(number: int, row: Row) -> list[str]:
+    quantity = row.example.quantity
+    before = format_points(quantity.a, quantity.unit)
+    now = format_points(quantity.b, quantity.unit)
+    return [str(number), row.example.value.subject, before, now, str(row.pods or "-"), row.example.owner]
 
 
 def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, Sequence[int]], skipped: Sequence[Skipped]) -> None:

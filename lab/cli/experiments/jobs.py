@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from enum import Enum
 from pathlib import Path
 
 from lab.claims import language
@@ -11,6 +12,7 @@ from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
+from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading, read
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
@@ -19,6 +21,15 @@ from lab.runner.schedule import count_parallel_nodes, find_reusable
 from lab.runner.validation import explain_uncommitted, validate
 
 BUNDLED_NAME = "bundled"
+LOCAL = NodeFlags(provider="local", given={})
+
+
+class Purpose(Enum):
+    """Why a job runs. The value is its mark in messages."""
+
+    CLAIMS = ""
+    BASELINE = " (baseline)"
+    REPETITION = " (repetition)"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +41,10 @@ class Job:
     """As it was given, which may be a folder of binaries."""
     plan: Plan
     lab: Lab
+    flags: Flags
+    purpose: Purpose = Purpose.CLAIMS
+    serves: Job | None = None
+    """For a baseline or a repetition, the job whose values it is compared with."""
 
     @property
     def cell(self) -> Cell:
@@ -37,14 +52,31 @@ class Job:
         return self.plan.cells[0]
 
     @property
+    def label(self) -> str:
+        """Such as ``v1.38.0`` or ``v1.37.1 (baseline)``."""
+        return f"{self.cell.label}{self.purpose.value}"
+
+    @property
     def title(self) -> str:
         """Such as ``swap on v1.38.0``."""
-        return f"{name_experiment(self.folder)} on {self.cell.label}"
+        return f"{name_experiment(self.folder)} on {self.label}"
 
     def list_finished(self) -> list[Reading]:
-        """Return the user's own attempts that are current and complete. The reference does not count."""
-        attempts = [attempt for attempt in find_reusable(self.plan, self.lab) if not attempt.is_reference]
-        return [read(attempt, self.lab.claims) for attempt in attempts]
+        """Return the attempts that are current and complete, and that serve its purpose."""
+        readings = [read(attempt, self.lab.claims) for attempt in find_reusable(self.plan, self.lab)]
+        served = {reading.stage: reading for reading in self.serves.list_finished()} if self.serves else {}
+        return [reading for reading in readings if self._accepts(reading, served.get(reading.stage))]
+
+    def _accepts(self, reading: Reading, served: Reading | None) -> bool:
+        """The reference counts only as a baseline. Measuring again cannot improve on an attempt that is newer."""
+        if self.purpose is Purpose.CLAIMS:
+            return not reading.is_reference
+        if served is None:
+            return True
+        is_newer = not reading.is_reference and reading.started_unix > served.started_unix
+        if self.purpose is Purpose.REPETITION:
+            return is_newer
+        return is_newer or not list_other_causes(reading, served, self.lab.experiment)
 
     def plan_rest(self) -> Plan:
         """Return the plan of the stages that are not finished."""
@@ -103,9 +135,18 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
     return jobs, skipped
 
 
+def plan_companion(job: Job, version: str, purpose: Purpose, results: Path | None = None) -> Job:
+    """Return a job that measures the stages of another one on some version, as its baseline or its repetition."""
+    flags = replace(job.flags, versions=[version], results=results)
+    plan, lab = make_plan(flags, LOCAL, warns=False)
+    plan = replace(plan, stages=job.plan.stages, reuses_other_releases=False)
+    validate(plan, lab)
+    return replace(job, version=version, plan=plan, lab=lab, flags=flags, purpose=purpose, serves=job)
+
+
 def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
     flags = Flags(folder=folder, versions=[version], missing=True, artifacts=artifacts)
-    plan, lab = make_plan(flags, NodeFlags(provider="local", given={}), warns=False)
+    plan, lab = make_plan(flags, LOCAL, warns=False)
     (cell,) = plan.cells
     claimed = {claim.stage for claim in lab.claims.claims if language.applies(claim, cell)}
     if not claimed:
@@ -121,7 +162,7 @@ def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
     validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)
-    job = Job(folder=folder, version=version, plan=plan, lab=lab)
+    job = Job(folder=folder, version=version, plan=plan, lab=lab, flags=flags)
     # Damaged results must stop only this experiment.
     job.list_finished()
     return job

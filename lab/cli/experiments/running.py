@@ -48,15 +48,19 @@ def read_last_line(job: Job) -> str:
 
 
 class Runner:
-    """Runs the unfinished jobs. ``exit_codes`` has those of each job's processes, by its title."""
+    """Runs jobs. ``exit_codes`` has those of each job's processes, by its title."""
 
-    def __init__(self, jobs: Sequence[Job]) -> None:
+    def __init__(self) -> None:
         self.exit_codes: dict[str, list[int]] = {}
-        tasks = [_Task.plan(job) for job in jobs if job.plan_rest().stages]
-        # The bundled experiment comes first. Short jobs come last, so that no long one ends up running alone.
-        self._waiting = sorted(tasks, key=lambda task: (bool(task.job.folder.name), task.parallel, -task.expected_s))
+        self._waiting: list[_Task] = []
         self._running: dict[subprocess.Popen[bytes], _Task] = {}
         self._last_line_s = 0.0
+
+    def add(self, jobs: Sequence[Job]) -> None:
+        """Queue jobs that are unfinished."""
+        tasks = [*self._waiting, *map(_Task.plan, jobs)]
+        # The bundled experiment comes first. Short jobs come last, so that no long one ends up running alone.
+        self._waiting = sorted(tasks, key=lambda task: (bool(task.job.folder.name), task.parallel, -task.expected_s))
 
     def describe_rest(self) -> str:
         """Return the number of unfinished jobs and their expected duration."""
@@ -96,6 +100,8 @@ class Runner:
         job = task.job
         stages = ",".join(stage.name for stage in job.plan_rest().stages)
         command = [*LAB, "run", str(job.folder), "--provider=local", f"--versions={job.version}", f"--stages={stages}"]
+        if job.flags.results:
+            command.append(f"--results={job.flags.results}")
         task.started_s = time.monotonic()
         with locate_log(job).open("ab") as log:
             # In a session of its own, it gets one signal from us, and not a second one from the terminal.

@@ -81,16 +81,19 @@ class RecordShape(dict[str, "Shape"]):
 class Rule:
     """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
 
-    A cumulative counter grows with the time that a run took, so only whether it is zero counts.
+    A cumulative counter grows with the time that a run took, so only whether it is zero counts. A setting, such as
+    ``cpu.weight``, is computed from the pod's spec, so it does not depend on the order of events.
     """
 
     is_compared: bool = True
     is_sampled: bool = False
     noise: float = 0.0
     is_cumulative: bool = False
+    is_setting: bool = False
 
 
 EXACT = Rule()
+SETTING = Rule(is_setting=True)
 SAMPLED = Rule(is_sampled=True)
 NOT_COMPARED = Rule(is_compared=False)
 """For what differs between any two runs, is not measured, or only summarises values that are compared."""
@@ -102,6 +105,8 @@ class Value:
 
     ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
     the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
+    ``subject`` is the same in every step and container: for ``start: container app cpu.weight``, it is
+    ``container cpu.weight``.
     """
 
     pod: str
@@ -116,6 +121,7 @@ class Value:
     owner: str = ""
     label: str = ""
     key: str = ""
+    subject: str = ""
 
     @property
     def quantity_in_step(self) -> str:
@@ -125,12 +131,16 @@ class Value:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """Where the values of a record belong. Their quantities start with ``step`` and ``title``."""
+    """Where the values of a record belong. Their quantities start with ``step`` and ``title``.
+
+    ``kind`` is that of the innermost :class:`Collection` that has one, such as ``container``.
+    """
 
     pod: str = ""
     repetition: int = 1
     step: str = ""
     title: str = ""
+    kind: str = ""
 
 
 TOP = Place()
@@ -269,6 +279,7 @@ class Field(Declaration[T]):
         if content == "":
             content = NONE
         owner, stem = self._name_quantity(item, place)
+        general_stem = self.name if callable(self.quantity) and self.name else stem
         for keys, leaf in _iter_leaves((), content):
             label = _join_words(stem, *keys)
             quantity = _join_words(owner, label)
@@ -290,6 +301,7 @@ class Field(Declaration[T]):
                 owner=owner,
                 label=label,
                 key=" ".join(keys),
+                subject=_join_words(place.kind, general_stem, *keys),
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
@@ -404,6 +416,7 @@ class Collection(Declaration[T]):
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
         """Yield the rows of every member."""
+        place = replace(place, kind=self.kind or place.kind)
         for key, member in self.select(item).items():
             yield from self.record.list_values(member, place, key)
         if self.unlisted:

@@ -12,9 +12,9 @@ from lab.observe.inside import Sourced
 from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
 from lab.rules.cgroups import CPU_MAX, OOM, Files, parse_cpus
 from lab.stages.common.declarations import (
-    EXACT,
     NOT_COMPARED,
     SAMPLED,
+    SETTING,
     Alias,
     Collection,
     Field,
@@ -101,6 +101,7 @@ def _declare_file(file: str) -> Field[Cgroup]:
         lambda cgroup: cgroup.observed.files[file],
         Cgroup.locate,
         quantity=file,
+        rule=SETTING,
         convert=convert,
     )
 
@@ -118,7 +119,7 @@ def _choose_rule(file: str) -> Rule:
         return MEMORY_USAGE
     if words & {"stat", "events"}:
         return COUNTER
-    return SAMPLED if words & {"current", "peak"} else EXACT
+    return SAMPLED if words & {"current", "peak"} else SETTING
 
 
 def _name_files(files: Files) -> dict[str, Any]:
@@ -182,6 +183,7 @@ CONTAINER = Record[PodContainer](
             lambda item: item.observed.oom_score_adj,
             PodContainer.locate_processes,
             quantity=lambda item: item.name_process_value("oom_score_adj"),
+            rule=SETTING,
         ),
         Field(
             "oom_score",
@@ -210,7 +212,7 @@ CONTAINER = Record[PodContainer](
 
 VOLUME = Record[dict[str, Sourced]](
     [
-        Field("size_mib", lambda sizes: sizes["size_mib"], table_order=1),
+        Field("size_mib", lambda sizes: sizes["size_mib"], rule=SETTING, table_order=1),
         Field("used_mib", lambda sizes: sizes["used_mib"], table_order=1),
     ],
     locate=locate_by_title("volume {}"),
@@ -223,18 +225,21 @@ CLASS_FIELDS: tuple[Field[ObservedPod], ...] = (
         lambda pod: pod.listed.stored if pod.listed else None,
         lambda pod: pod.source("spec", "resources"),
         quantity="pod-level block",
+        rule=SETTING,
     ),
     Field(
         "status_class",
         lambda pod: pod.status_class,
         lambda pod: pod.source("status", "qosClass"),
         quantity="class",
+        rule=SETTING,
     ),
     Field(
         "cgroup_class",
         lambda pod: pod.cgroup_class,
         lambda pod: pod.cgroup.source,
         quantity="class of the cgroup",
+        rule=SETTING,
     ),
 )
 
@@ -245,7 +250,7 @@ POD_ITSELF = Record[ObservedPod](
         Alias(Field("expected_class", lambda pod: pod.expected.qos if pod.expected else None)),
         Alias(Field("class", lambda pod: pod.status_class)),
         Alias(Field("path", lambda pod: pod.path)),
-        Field("", lambda pod: pod.slice, lambda pod: pod.cgroup.source, quantity="slice"),
+        Field("", lambda pod: pod.slice, lambda pod: pod.cgroup.source, quantity="slice", rule=SETTING),
         Nested("pod", CGROUP, lambda pod: Cgroup(pod.cgroup)),
         Alias(Nested("container", CGROUP, _select_first_cgroup)),
         Alias(Field("oom_score_adj_all", _list_first_oom_score_adjs)),

@@ -6,7 +6,7 @@ from collections.abc import Set
 
 from lab.observe.node import FILES
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.declarations import EXACT, Field, Value
+from lab.stages.common.declarations import EXACT, SETTING, Field, Value
 from lab.stages.common.pod_values import name_file
 from lab.stages.common.tables import Entry, Labels
 from lab.stages.kernel import format_with_unit
@@ -55,7 +55,7 @@ def _does_matter(values: list[Value], claimed: Set[str]) -> bool:
     if first.table_order or _is_claimed(first, claimed):
         return True
     has_changed = len({value.value for value in values} - {None}) > 1
-    return has_changed and first.rule == EXACT and bool(first.pod)
+    return has_changed and first.rule in (EXACT, SETTING) and bool(first.pod)
 
 
 def _is_claimed(value: Value, claimed: Set[str]) -> bool:

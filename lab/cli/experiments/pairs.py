@@ -1,0 +1,62 @@
+"""Pair each job with the same experiment on the newest earlier release, whose values are its baseline."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from lab.cli.experiments.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
+from lab.core.model import EXIT_OK, Cell, LabError
+from lab.core.version import RELEASE, Version
+from lab.kubernetes.releases import KNOWN
+
+REPETITIONS = Path("build/experiments/repetitions")
+"""Among an experiment's own results, a repetition would replace the attempt that it checks, and its verdicts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pair:
+    """One experiment on two versions."""
+
+    before: Job
+    now: Job
+
+    def plan_repetition(self, stages: Collection[str], number: int) -> Pair:
+        """Return the jobs that measure some stages again on both versions."""
+        selected = tuple(stage for stage in self.now.plan.stages if stage.name in stages)
+        first = replace(self.now, plan=replace(self.now.plan, stages=selected))
+        results = REPETITIONS / str(number) / name_experiment(first.folder)
+        return Pair(
+            plan_companion(first, self.before.version, Purpose.REPETITION, results),
+            plan_companion(first, self.now.version, Purpose.REPETITION, results),
+        )
+
+
+def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
+    """Return a pair for each job, or else the reason against it."""
+    releases = _list_releases(jobs)
+    pairs = []
+    unpaired = []
+    for job in jobs:
+        measured = Version.parse(job.cell.version)
+        earlier = [release for release in releases if release < measured]
+        if not earlier:
+            unpaired.append(Skipped(job.cell.label, "the lab knows no earlier release", EXIT_OK))
+            continue
+        version = max(earlier).text
+        try:
+            pairs.append(Pair(plan_companion(job, version, Purpose.BASELINE), job))
+        except LabError as error:
+            unpaired.append(Skipped(f"{name_experiment(job.folder)} on {version}", str(error), EXIT_OK))
+    return pairs, unpaired
+
+
+def _list_releases(jobs: Iterable[Job]) -> set[Version]:
+    """Return the releases that the lab pins, that were requested, or that the user has measured."""
+    cells: list[Cell] = []
+    for job in jobs:
+        cells.append(job.cell)
+        cells += [attempt.cell for attempt in job.lab.store.attempts() if not attempt.is_reference]
+    versions = [*KNOWN["upstream"], *(cell.version for cell in cells)]
+    return {Version.parse(version) for version in versions if RELEASE.fullmatch(version)}
