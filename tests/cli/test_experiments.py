@@ -1,5 +1,6 @@
 """`make experiments`, with a fake node. Each `lab run` runs in this process."""
 
+import json
 import os
 import signal
 import sys
@@ -14,10 +15,20 @@ from lab import stages
 from lab.cli.experiments import jobs, running
 from lab.cli.experiments.__main__ import main as check
 from lab.cli.main import main
-from lab.core.model import EXIT_FALSIFIED, EXIT_INTERRUPTED, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, EXIT_USAGE, NodeError
-from tests.cli.conftest import CLAIM, POD, UNFIXED_TEXTS
+from lab.core.model import (
+    EXIT_FALSIFIED,
+    EXIT_INTERRUPTED,
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_UNKNOWN,
+    EXIT_USAGE,
+    Interrupted,
+    NodeError,
+)
+from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
+OLD = "v1.37.1"
 NEW = "v1.37.2"
 
 
@@ -31,13 +42,15 @@ def add_experiment(root, name, claim=CLAIM):
 
 @pytest.fixture
 def runs(experiment, node, monkeypatch):
-    """The folder of each `lab run`. A function in ``before`` prepares the next one."""
-    runs = SimpleNamespace(folders=[], before=[])
+    """The version of each `lab run`, and the folders of those on NEW. A function in ``before`` prepares the next one."""
+    runs = SimpleNamespace(folders=[], versions=[], before=[])
 
     class Process:
         def __init__(self, command, **options):
             arguments = command[len(running.LAB) :]
-            runs.folders.append(arguments[1])
+            runs.versions.append(arguments[3].removeprefix("--versions="))
+            if runs.versions[-1] == NEW:
+                runs.folders.append(arguments[1])
             if runs.before:
                 runs.before.pop(0)()
             self.returncode = main(arguments)
@@ -65,7 +78,13 @@ def test_a_falsified_claim_stands_beside_the_newest_earlier_release(experiment, 
     closing = read_closing(capfd)
     assert "1 of 2 measured claims held." in closing
     assert f"bundled: is-burstable {NEW} FALSIFIED HELD on v1.37.1 Evidence: 1 results/upstream-{NEW}/class/" in closing
-    assert f"other: is-burstable on {NEW}; no earlier release was measured" in closing
+
+
+def test_a_claim_that_the_earlier_release_lacks_is_named(experiment, runs, capfd):
+    experiment.write(CLAIM.replace('"True"', "minor >= 37"))
+
+    assert check([OLD]) == EXIT_OK
+    assert f"bundled: is-burstable on {OLD}; not claimed for v1.36.5" in read_closing(capfd)
 
 
 def measure_with_other_release(monkeypatch, version):
@@ -75,8 +94,9 @@ def measure_with_other_release(monkeypatch, version):
 
 
 def test_a_change_in_the_lab_is_named_beside_the_earlier_verdict(node, runs, capfd, monkeypatch):
-    measure_with_other_release(monkeypatch, "v1.37.1")
+    measure_with_other_release(monkeypatch, OLD)
     node.texts_by_version[NEW] = UNFIXED_TEXTS
+    runs.before = [lambda: None, lambda: setattr(node, "fails", NodeError("no baseline"))]
 
     assert check([NEW]) == EXIT_FALSIFIED
     closing = read_closing(capfd)
@@ -109,7 +129,7 @@ def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment
     add_experiment(experiment, "third")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
     collect = running.Runner._collect_finished
-    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.folders) > 1 and collect(self))
+    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     assert check([NEW]) == EXIT_OK
     assert runs.folders == [".", "experiments/other", "experiments/third", "."]
@@ -180,3 +200,165 @@ pathlib.Path("deleted").touch()
     finally:
         finished.set()
     assert Path("deleted").exists()
+
+
+def edit(change, pods=("emp-burstable",)):
+    """Return the output of a node on which ``change`` has edited the lines of some pods."""
+    records = [json.loads(line) for line in TEXTS["cgroups.jsonl"].splitlines()]
+    for record in records:
+        if record.get("pod") in pods:
+            change(record)
+    return TEXTS | {"cgroups.jsonl": "".join(json.dumps(record) + "\n" for record in records)}
+
+
+def set_swap(value, pods=("emp-burstable",)):
+    def change(record):
+        if record.get("level") == "pod":
+            record["files"]["memory.swap.max"] = value
+
+    return edit(change, pods)
+
+
+def set_score(value):
+    return edit(lambda record: record.update(oom_score=str(value)) if "oom_score" in record else None)
+
+
+def script(node, runs, outputs):
+    """Let the runs of each version give these outputs in turn."""
+
+    def prepare():
+        version = runs.versions[-1]
+        output = outputs[version].pop(0)
+        node.fails = output if isinstance(output, BaseException) else None
+        node.texts_by_version[version] = output
+
+    runs.before = [prepare] * sum(map(len, outputs.values()))
+
+
+def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, node, runs, capfd):
+    add_experiment(experiment, "other")
+    node.texts_by_version[NEW] = set_swap("0", ("emp-burstable", "be"))
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert f"From {OLD} to {NEW}, 4 of " in closing
+    assert f"Quantity {OLD} {NEW} Pods Example 1 pod memory.swap.max max 0 MiB 4 bundled: be Evidence: 1 " in closing
+    path, _, line = closing.split()[-1].partition(":")
+    record = json.loads(Path(path).read_text().splitlines()[int(line) - 1])
+    assert (record["pod"], record["files"]["memory.swap.max"]) == ("be", "0")
+    assert sorted(runs.versions) == [OLD] * 4 + [NEW] * 4
+
+
+def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, capfd):
+    experiment.write(CLAIM.replace("== 'Burstable'", "!= 'Guaranteed'").replace("!= 'Burstable'", "== 'Guaranteed'"))
+    node.texts_by_version["v1.36.5"] = UNFIXED_TEXTS
+
+    assert check([OLD]) == EXIT_OK
+    closing = read_closing(capfd)
+    for row in ("pod class BestEffort", "pod cpu.weight 1 4", "pod cpu.max max", "container oom_score_adj 1000"):
+        assert row in closing
+
+
+def test_the_estimate_names_a_missing_baseline_and_equal_values_are_not_repeated(runs, capfd):
+    assert check([NEW]) == EXIT_OK
+    output = " ".join("".join(capfd.readouterr()).split())
+    assert "2 runs to go" in output
+    assert f"that includes 1 baseline on {OLD}" in output
+    assert f"From {OLD} to {NEW}, no change was confirmed" in output
+    assert sorted(runs.versions) == [OLD, NEW]
+
+
+def test_a_requested_version_is_the_baseline_of_the_next(runs, capfd):
+    assert check([NEW, "v1.37.3"]) == EXIT_OK
+    assert f"From {NEW} to v1.37.3" in read_closing(capfd)
+    assert sorted(runs.versions) == [OLD, NEW, "v1.37.3"]
+
+
+@pytest.mark.parametrize(("containerd", "versions"), [("2.1.9", [NEW]), ("2.2.0", [NEW, OLD])])
+def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, monkeypatch, capfd, containerd, versions):
+    shown = {"containerd": "2.1.9"}
+    install = node.install
+
+    def install_with_software(*arguments, **options):
+        cluster = install(*arguments, **options)
+        return replace(cluster, environment=replace(cluster.environment, shown=dict(shown)))
+
+    monkeypatch.setattr(node, "install", install_with_software)
+    main(["run", "--versions", OLD, "--stages", "class"])
+    ship(Path("results"), Path("results"))
+    shown["containerd"] = containerd
+
+    assert check([NEW]) == EXIT_OK
+    assert runs.versions == versions
+    assert "no change was confirmed" in read_closing(capfd)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ([TEXTS, TEXTS], [set_swap("0"), TEXTS]),
+        ([TEXTS, TEXTS], [set_swap("0"), set_swap("1048576")]),
+        ([TEXTS, set_swap("0")], [set_swap("0"), TEXTS]),
+        ([set_score(100), set_score(900)], [set_score(500), set_score(300)]),
+        ([set_score(100)] * 4, [set_score(500)] * 3 + [set_score(100)]),
+    ],
+    ids=["gone", "another value", "reversed", "overlapping samples", "no setting, and gone late"],
+)
+def test_a_difference_that_does_not_repeat_is_only_counted(node, runs, capfd, old, new):
+    script(node, runs, {OLD: list(old), NEW: list(new)})
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "no change was confirmed" in closing
+    assert closing.endswith("Not listed: 1 difference that did not repeat.")
+    assert not runs.before
+
+
+def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
+    script(node, runs, {OLD: [set_score(100)] * 5, NEW: list(map(set_score, [500, 700, 400, 900, 600]))})
+
+    assert check([NEW]) == EXIT_OK
+    assert "container oom_score 100 500 1 bundled: emp-burstable" in read_closing(capfd)
+
+
+def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd):
+    changed = set_swap("0")
+    script(node, runs, {OLD: [TEXTS, NodeError("no boot"), TEXTS], NEW: [changed, changed]})
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert f"Values not compared: - {OLD} (repetition) has no complete attempt: bundled (class)" in closing
+    assert "did not repeat" not in closing
+    assert check([NEW]) == EXIT_OK
+    assert "pod memory.swap.max max 0 MiB" in read_closing(capfd)
+    assert len(runs.versions) == 5
+
+
+def test_an_interrupted_repetition_continues(node, runs, capfd):
+    def interrupt():
+        raise Interrupted("interrupted")
+
+    node.texts_by_version[NEW] = set_swap("0")
+    runs.before = [*[lambda: None] * 3, interrupt]
+
+    assert check([NEW]) == EXIT_INTERRUPTED
+    assert check([NEW]) == EXIT_OK
+    assert check([NEW]) == EXIT_OK
+    assert "pod memory.swap.max max 0 MiB" in read_closing(capfd)
+    assert node.count_nodes() == 4
+
+
+def test_the_claims_are_judged_without_the_binaries_of_the_earlier_release(node, runs, capfd, monkeypatch):
+    def prepare(cell, provider):
+        if cell.version == OLD:
+            raise NodeError("cannot download it")
+        return {}
+
+    monkeypatch.setattr(node, "prepare", prepare)
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "1 of 1 measured claim held." in closing
+    assert f"Values not compared: - {OLD}: cannot download it" in closing
+    assert "no change" not in closing
+    assert runs.versions == [NEW]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import runpy
 import shutil
 import subprocess
 from pathlib import Path
@@ -64,6 +65,29 @@ def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_p
 
     assert main(["summary", "--check", str(copy)]) == 0, capfd.readouterr()
     assert "cannot verify" not in capfd.readouterr().err
+
+
+def test_the_summary_opens_with_an_answer_and_one_table_of_all_versions(experiment, attempts):
+    opening, _, rest = (experiment / "results/summary.md").read_text().partition("\n|")
+    header = rest.splitlines()[0]
+    versions = {attempt.cell.version for attempt in attempts if attempt.is_reference}
+    claims = history.read(experiment / "CLAIM.md").claims
+    starts = [claim.headline.partition("{versions}")[0] for claim in claims if claim.headline]
+
+    assert any(f"# {start}" in opening or f"**{start}" in opening for start in starts)
+    assert versions <= set(header.split())
+    assert "\n## Reference results" not in rest
+
+
+def test_one_kernel_measured_the_reference(experiment, attempts):
+    kernels = {attempt.environment.shown["kernel"] for attempt in attempts if attempt.is_reference}
+    assert len(kernels) == 1
+
+
+def test_the_manifest_of_the_survey_is_what_its_generator_writes():
+    folder = ROOT / "experiments/survey"
+    generator = runpy.run_path(str(folder / "generate.py"))
+    assert generator["render"]() == (folder / "manifests/pods.yaml").read_text()
 
 
 def test_no_attempt_needs_git(experiment, attempts, tmp_path):
