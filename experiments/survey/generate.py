@@ -10,9 +10,9 @@ from typing import Any
 import yaml
 
 HEADER = "# Written by ../generate.py. Do not edit.\n"
-SMALL = {"cpu": "30m", "memory": "24Mi"}
-MEDIUM = {"cpu": "40m", "memory": "48Mi"}
-LARGE = {"cpu": "200m", "memory": "64Mi"}
+SMALL = {"cpu": "60m", "memory": "32Mi"}
+MEDIUM = {"cpu": "120m", "memory": "64Mi"}
+LARGE = {"cpu": "500m", "memory": "128Mi"}
 HELPER = {"requests": {"cpu": "10m", "memory": "16Mi"}}
 
 CONTAINER_LEVEL = {
@@ -47,8 +47,9 @@ def build_pod(container_level: str, pod_level: str, addition: str = "") -> dict[
 
 
 def render() -> str:
-    """Return every combination of the two levels, and every addition with each pod-level block."""
-    combinations = [*product(CONTAINER_LEVEL, POD_LEVEL), *product(["requests"], POD_LEVEL, ADDITIONS)]
+    """Return every combination of the two levels, and every addition with and without a pod-level block."""
+    combinations: list[tuple[str, ...]] = [*product(CONTAINER_LEVEL, POD_LEVEL)]
+    combinations += product(["requests"], ["absent", "limits"], ADDITIONS)
     # The API server rejects a container's limit that exceeds the pod's.
     combinations.remove(("range", "equal"))
     pods = [build_pod(*combination) for combination in combinations]

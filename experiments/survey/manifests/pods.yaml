@@ -21,7 +21,7 @@ kind: Pod
 metadata: {name: none-pod-requests}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources: {}
@@ -31,7 +31,7 @@ kind: Pod
 metadata: {name: none-pod-limits}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   containers:
   - name: app
     resources: {}
@@ -41,8 +41,8 @@ kind: Pod
 metadata: {name: none-pod-equal}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
+    limits: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources: {}
@@ -54,7 +54,7 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -64,41 +64,41 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-requests}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-limits}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-equal}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
+    limits: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -107,8 +107,8 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-      limits: {cpu: 200m, memory: 64Mi}
+      requests: {cpu: 60m, memory: 32Mi}
+      limits: {cpu: 500m, memory: 128Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -118,32 +118,32 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-      limits: {cpu: 200m, memory: 64Mi}
+      requests: {cpu: 60m, memory: 32Mi}
+      limits: {cpu: 500m, memory: 128Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: range-pod-requests}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-      limits: {cpu: 200m, memory: 64Mi}
+      requests: {cpu: 60m, memory: 32Mi}
+      limits: {cpu: 500m, memory: 128Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: range-pod-limits}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-      limits: {cpu: 200m, memory: 64Mi}
+      requests: {cpu: 60m, memory: 32Mi}
+      limits: {cpu: 500m, memory: 128Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -152,8 +152,8 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 40m, memory: 48Mi}
-      limits: {cpu: 40m, memory: 48Mi}
+      requests: {cpu: 120m, memory: 64Mi}
+      limits: {cpu: 120m, memory: 64Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -163,45 +163,45 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 40m, memory: 48Mi}
-      limits: {cpu: 40m, memory: 48Mi}
+      requests: {cpu: 120m, memory: 64Mi}
+      limits: {cpu: 120m, memory: 64Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: equal-pod-requests}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 40m, memory: 48Mi}
-      limits: {cpu: 40m, memory: 48Mi}
+      requests: {cpu: 120m, memory: 64Mi}
+      limits: {cpu: 120m, memory: 64Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: equal-pod-limits}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 40m, memory: 48Mi}
-      limits: {cpu: 40m, memory: 48Mi}
+      requests: {cpu: 120m, memory: 64Mi}
+      limits: {cpu: 120m, memory: 64Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: equal-pod-equal}
 spec:
   resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
+    requests: {cpu: 120m, memory: 64Mi}
+    limits: {cpu: 120m, memory: 64Mi}
   containers:
   - name: app
     resources:
-      requests: {cpu: 40m, memory: 48Mi}
-      limits: {cpu: 40m, memory: 48Mi}
+      requests: {cpu: 120m, memory: 64Mi}
+      limits: {cpu: 120m, memory: 64Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -215,7 +215,7 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -228,7 +228,7 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -238,7 +238,7 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
@@ -250,121 +250,7 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-    volumeMounts:
-    - {name: memory, mountPath: /memory}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-empty-sidecar}
-spec:
-  resources: {}
-  initContainers:
-  - name: sidecar
-    restartPolicy: Always
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-empty-init}
-spec:
-  resources: {}
-  initContainers:
-  - name: init
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-empty-critical}
-spec:
-  resources: {}
-  priorityClassName: system-node-critical
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-empty-volume}
-spec:
-  resources: {}
-  volumes:
-  - name: memory
-    emptyDir: {medium: Memory}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
-    volumeMounts:
-    - {name: memory, mountPath: /memory}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-requests-sidecar}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-  initContainers:
-  - name: sidecar
-    restartPolicy: Always
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-requests-init}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-  initContainers:
-  - name: init
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-requests-critical}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-  priorityClassName: system-node-critical
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-requests-volume}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-  volumes:
-  - name: memory
-    emptyDir: {medium: Memory}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
     volumeMounts:
     - {name: memory, mountPath: /memory}
 ---
@@ -373,7 +259,7 @@ kind: Pod
 metadata: {name: requests-pod-limits-sidecar}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   initContainers:
   - name: sidecar
     restartPolicy: Always
@@ -382,14 +268,14 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-limits-init}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   initContainers:
   - name: init
     resources:
@@ -397,95 +283,32 @@ spec:
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-limits-critical}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   priorityClassName: system-node-critical
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
 ---
 apiVersion: v1
 kind: Pod
 metadata: {name: requests-pod-limits-volume}
 spec:
   resources:
-    limits: {cpu: 200m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 128Mi}
   volumes:
   - name: memory
     emptyDir: {medium: Memory}
   containers:
   - name: app
     resources:
-      requests: {cpu: 30m, memory: 24Mi}
-    volumeMounts:
-    - {name: memory, mountPath: /memory}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-equal-sidecar}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
-  initContainers:
-  - name: sidecar
-    restartPolicy: Always
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-equal-init}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
-  initContainers:
-  - name: init
-    resources:
-      requests: {cpu: 10m, memory: 16Mi}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-equal-critical}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
-  priorityClassName: system-node-critical
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: requests-pod-equal-volume}
-spec:
-  resources:
-    requests: {cpu: 40m, memory: 48Mi}
-    limits: {cpu: 40m, memory: 48Mi}
-  volumes:
-  - name: memory
-    emptyDir: {medium: Memory}
-  containers:
-  - name: app
-    resources:
-      requests: {cpu: 30m, memory: 24Mi}
+      requests: {cpu: 60m, memory: 32Mi}
     volumeMounts:
     - {name: memory, mountPath: /memory}
