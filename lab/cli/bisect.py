@@ -92,7 +92,7 @@ def bisect(
     cells = dict(zip(releases, plan.cells, strict=True))
     change = search(releases, lambda release: judge.decide(cells[release]))
     if not quick:
-        update_summary(lab, flags, nodes)
+        update_summary(lab, replace(flags, max_cost=max_cost), nodes)
     if change is not None:
         judge.warn_about_software(cells[change.before], cells[change.after])
     if as_json:

@@ -22,6 +22,7 @@ from lab.stages import by_name
 from lab.stages.common.contract import Options
 
 _FLAG_BY_PARAMETER = {"pairs": "reps", "repetitions": "reps", "order": "order"}
+_RENTS = "These results are from droplets, so the next command rents droplets again."
 _MOVE_THEM = "No single run replaces them. Move the older attempts to another results folder."
 
 
@@ -54,7 +55,7 @@ def _advise(attempts: Sequence[Attempt], flags: Flags, nodes: NodeFlags | None) 
     advice = "To measure the outdated results again, run:"
     if nodes is None or name != ("local" if flags.is_remote else nodes.choose().name):
         # Results do not record options such as --host and --size.
-        flags = Flags(folder=flags.folder, results=flags.results, artifacts=flags.artifacts)
+        flags = Flags(folder=flags.folder, results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
         nodes = recorded
         if not provider.is_local:
             advice = "To measure the outdated results again, run this with your options for the nodes:"
@@ -75,7 +76,8 @@ def _advise(attempts: Sequence[Attempt], flags: Flags, nodes: NodeFlags | None) 
         reuses=True,
         one_at_a_time=False,
     )
-    return [advice, _fold_command(arguments)]
+    warnings = [_RENTS] if name == "digitalocean" else []
+    return [*warnings, advice, _fold_command(arguments)]
 
 
 def _recover_repetitions(attempts: Sequence[Attempt]) -> dict[str, Any]:

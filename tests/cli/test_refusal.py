@@ -5,7 +5,12 @@ import shlex
 import pytest
 
 from lab.cli.main import main
-from lab.core.model import EXIT_OK, EXIT_RESULTS
+from lab.cli.provider_options import NodeFlags
+from lab.cli.reader import Reader
+from lab.cli.run_options import Flags
+from lab.core.model import EXIT_OK, EXIT_RESULTS, ResultsError
+from lab.experiment import Experiment
+from lab.results.store import Store
 from tests.cli.test_current_results import edit
 from tests.cli.test_reference import clone, measure  # noqa: F401
 
@@ -69,3 +74,15 @@ def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, end
     measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
     refusal, _ = refuse(capfd, "summary")
     assert " ".join(refusal.replace("\\\n", "").split()).endswith(ending)
+
+
+@pytest.mark.parametrize("provider", ["local", "digitalocean"])
+def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, provider):  # noqa: F811
+    measure("v1.34.12", "cpu", facts={"provider": provider})
+    measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
+    experiment = Experiment.find(None)
+    reader = Reader(experiment, Flags(max_cost=0.5), NodeFlags(provider="local", given={}))
+    with pytest.raises(ResultsError) as refusal:
+        reader.read_analyses(Store(experiment.results))
+    assert "--max-cost 0.5" in str(refusal.value)
+    assert ("rents droplets" in str(refusal.value)) == (provider == "digitalocean")
