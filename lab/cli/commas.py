@@ -41,8 +41,10 @@ def join_lists(arguments: Sequence[str], options: Collection[str]) -> list[str]:
 
 def _find_open_list(arguments: Sequence[str]) -> str:
     """Return the option whose list is the last of these arguments, or an empty string."""
+    last = arguments[-1] if arguments else ""
     for option in _LISTS:
-        if arguments[-2:-1] == [option] or (arguments and arguments[-1].startswith(f"{option}=")):
+        is_value = arguments[-2:-1] == [option] and not last.startswith("-")
+        if is_value or last.startswith(f"{option}="):
             return option
     return ""
 

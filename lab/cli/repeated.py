@@ -9,6 +9,7 @@ from typing import Any
 from typer.core import TyperCommand, TyperOption
 
 from lab.cli.commas import join_lists
+from lab.cli.installed import format_program
 from lab.core.model import UsageError
 from lab.terminal import console
 
@@ -39,7 +40,7 @@ class WarningCommand(TyperCommand):
             options += parameter.opts
         joined = join_lists(args, options)
         if joined != args:
-            command = shlex.join(["lab", str(self.name), *joined])
+            command = f"{format_program()} {shlex.join([str(self.name), *joined])}"
             raise UsageError(f"a list needs commas between its items, and no spaces:\n  {command}")
 
     def _collect_values(self, ctx: Any, args: list[str]) -> dict[str, list[str]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -406,14 +407,23 @@ def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
 
 
 def _advise_on_file(file: Path, versions: Sequence[str]) -> str:
-    folder = file.parent.parent if file.parent.name in ("manifests", "results") else file.parent
-    is_part = folder != file.parent or file.name == "CLAIM.md"
-    if is_part and (folder / "CLAIM.md").exists():
+    if folder := _find_owner(file):
         return f"Name its folder instead: {shlex.quote(str(folder))}"
+    if file.suffix.lower() not in (".yaml", ".yml", ".json"):
+        return "Name a folder that has a CLAIM.md, or see --help for the options that take a file"
     command = ["lab", "try", str(file)]
     if versions:
         command += ["--versions", ",".join(versions)]
     return f"To measure the pods of a manifest, run:\n  {shlex.join(command)}"
+
+
+def _find_owner(file: Path) -> Path | None:
+    """Return the experiment that has this file among its claims, manifests or results."""
+    absolute = Path(os.path.abspath(file))
+    for entry in (absolute, *absolute.parents):
+        if entry.name in ("CLAIM.md", "manifests", "results") and (entry.parent / "CLAIM.md").exists():
+            return entry.parent if file.is_absolute() else Path(os.path.relpath(entry.parent))
+    return None
 
 
 def _build_cases(manifests: Manifests) -> dict[str, Case]:

@@ -62,3 +62,30 @@ def test_a_misspelt_folder_after_a_list_is_no_item(experiment, capfd):
 def test_an_experiment_may_have_the_name_of_a_stage(experiment, node, monkeypatch):
     monkeypatch.chdir(experiment.folder.rename(experiment.folder.with_name("quota")).parent)
     assert main(["plan", "--versions", "1.37", "--stages", "class", "quota"]) == EXIT_OK
+
+
+@pytest.mark.parametrize(
+    ("directory", "file", "folder"),
+    [
+        ("manifests", "pods.yaml", ".."),
+        (".", "manifests/more/web.yaml", "."),
+        (".", "results/upstream-v1.37.1/class/0001/stamp.json", "."),
+    ],
+)
+def test_the_folder_is_found_from_any_depth(experiment, capfd, monkeypatch, directory, file, folder):
+    monkeypatch.chdir(experiment.folder / directory)
+    Path(file).parent.mkdir(parents=True, exist_ok=True)
+    Path(file).touch()
+    assert fail(capfd, f"summary {file}").endswith(f"instead: {folder}\n")
+
+
+@pytest.mark.parametrize("file", ["page.html", "claims.xml", "README.md"])
+def test_only_a_manifest_is_for_lab_try(experiment, capfd, file):
+    Path(file).touch()
+    error = fail(capfd, f"summary {file}")
+    assert "Name a folder that has a CLAIM.md" in error
+    assert "lab try" not in error
+
+
+def test_an_option_is_no_item_of_a_list(experiment, capfd):
+    assert "--quick,1.37" not in fail(capfd, "plan --versions --quick 1.37")
