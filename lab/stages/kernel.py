@@ -27,7 +27,7 @@ from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import displacement, inside
 from lab.stages.common.context import REJECTED, StageContext
-from lab.stages.common.contract import Stage
+from lab.stages.common.contract import Options, Stage
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, Tone, format_known, label_pods
@@ -170,6 +170,12 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     ]
 
 
+def estimate_seconds(experiment: Experiment, options: Options) -> float:
+    """Most of the time goes into starting the pods, which the class stage has usually done."""
+    is_alone = bool(experiment.stages) and "class" not in experiment.stages
+    return qos_class.STAGE.seconds(experiment, options) if is_alone else 5.0
+
+
 STAGE = Stage(
     name="kernel",
     measures_time=False,
@@ -179,7 +185,7 @@ STAGE = Stage(
     extra_scripts=lambda experiment: inside.select_scripts(experiment, pods(experiment)),
     pods=pods,
     manifests=manifests,
-    seconds=lambda experiment, options: 5.0,
+    seconds=estimate_seconds,
     collect=collect,
     parse=parse_snapshot,
     record=RECORD,

@@ -126,13 +126,12 @@ def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment,
 
 def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment, node, runs, capfd, monkeypatch):
     add_experiment(experiment, "other")
-    add_experiment(experiment, "third")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
     collect = running.Runner._collect_finished
     monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     assert check([NEW]) == EXIT_OK
-    assert runs.folders == [".", "experiments/other", "experiments/third", "."]
+    assert runs.folders == [".", "experiments/other", "."]
     assert "`lab run` exited with 5, and then alone with 0" in read_closing(capfd)
 
 
@@ -223,6 +222,12 @@ def set_score(value):
     return edit(lambda record: record.update(oom_score=str(value)) if "oom_score" in record else None)
 
 
+def misplace(record):
+    """It changes two settings, and whether status and cgroup agree, which is none."""
+    for key in record.keys() & {"path", "cgroup"}:
+        record[key] = record[key].replace("burstable", "besteffort")
+
+
 def script(node, runs, outputs):
     """Let the runs of each version give these outputs in turn."""
 
@@ -242,7 +247,7 @@ def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, n
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
     assert f"From {OLD} to {NEW}, 4 of " in closing
-    assert f"Quantity {OLD} {NEW} Pods Example 1 pod memory.swap.max max 0 MiB 4 bundled: be Evidence: 1 " in closing
+    assert f"Quantity {OLD} {NEW} Pods Example 1 memory.swap.max (pod) max 0 MiB 4 bundled: be Evidence: 1 " in closing
     path, _, line = closing.split()[-1].partition(":")
     record = json.loads(Path(path).read_text().splitlines()[int(line) - 1])
     assert (record["pod"], record["files"]["memory.swap.max"]) == ("be", "0")
@@ -255,7 +260,12 @@ def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, 
 
     assert check([OLD]) == EXIT_OK
     closing = read_closing(capfd)
-    for row in ("pod class BestEffort", "pod cpu.weight 1 4", "pod cpu.max max", "container oom_score_adj 1000"):
+    for row in (
+        "class (pod) BestEffort",
+        "cpu.weight (pod) 1 4",
+        "cpu.max (pod) max",
+        "oom_score_adj (container) 1000",
+    ):
         assert row in closing
 
 
@@ -269,9 +279,9 @@ def test_the_estimate_names_a_missing_baseline_and_equal_values_are_not_repeated
 
 
 def test_a_requested_version_is_the_baseline_of_the_next(runs, capfd):
-    assert check([NEW, "v1.37.3"]) == EXIT_OK
-    assert f"From {NEW} to v1.37.3" in read_closing(capfd)
-    assert sorted(runs.versions) == [OLD, NEW, "v1.37.3"]
+    assert check([NEW, "v1.35.12"]) == EXIT_OK
+    assert f"From v1.35.12 to {NEW}" in read_closing(capfd)
+    assert sorted(runs.versions) == ["v1.34.12", "v1.35.12", NEW]
 
 
 @pytest.mark.parametrize(("containerd", "versions"), [("2.1.9", [NEW]), ("2.2.0", [NEW, OLD])])
@@ -300,9 +310,8 @@ def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, mon
         ([TEXTS, TEXTS], [set_swap("0"), set_swap("1048576")]),
         ([TEXTS, set_swap("0")], [set_swap("0"), TEXTS]),
         ([set_score(100), set_score(900)], [set_score(500), set_score(300)]),
-        ([set_score(100)] * 4, [set_score(500)] * 3 + [set_score(100)]),
     ],
-    ids=["gone", "another value", "reversed", "overlapping samples", "no setting, and gone late"],
+    ids=["gone", "another value", "reversed", "overlapping samples"],
 )
 def test_a_difference_that_does_not_repeat_is_only_counted(node, runs, capfd, old, new):
     script(node, runs, {OLD: list(old), NEW: list(new)})
@@ -315,10 +324,28 @@ def test_a_difference_that_does_not_repeat_is_only_counted(node, runs, capfd, ol
 
 
 def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
-    script(node, runs, {OLD: [set_score(100)] * 5, NEW: list(map(set_score, [500, 700, 400, 900, 600]))})
+    script(node, runs, {OLD: [set_score(100)] * 2, NEW: [set_score(500), set_score(700)]})
 
     assert check([NEW]) == EXIT_OK
-    assert "container oom_score 100 500 1 bundled: emp-burstable" in read_closing(capfd)
+    assert "oom_score (container) 100 500 1 bundled: emp-burstable" in read_closing(capfd)
+
+
+def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
+    script(node, runs, {OLD: [TEXTS] * 3, NEW: [edit(misplace), edit(misplace), TEXTS]})
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "class of the cgroup (pod) Burstable BestEffort" in closing
+    assert "agree" not in closing
+    assert closing.endswith("Not listed: 1 difference that did not repeat.")
+
+
+def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd):
+    experiment.write(CLAIM.replace("status_class == 'Burstable'", "status_class < 1"))
+    node.texts_by_version[NEW] = set_swap("0")
+
+    assert check([NEW]) == EXIT_UNKNOWN
+    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
 
 
 def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd):
@@ -327,10 +354,11 @@ def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert f"Values not compared: - {OLD} (repetition) has no complete attempt: bundled (class)" in closing
+    assert f"Values not compared: - {OLD} (repetition) was not measured: bundled (class)" in closing
+    assert "Undecided: 1 difference that could not be measured again." in closing
     assert "did not repeat" not in closing
     assert check([NEW]) == EXIT_OK
-    assert "pod memory.swap.max max 0 MiB" in read_closing(capfd)
+    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
     assert len(runs.versions) == 5
 
 
@@ -342,9 +370,9 @@ def test_an_interrupted_repetition_continues(node, runs, capfd):
     runs.before = [*[lambda: None] * 3, interrupt]
 
     assert check([NEW]) == EXIT_INTERRUPTED
+    assert "1 of 1 measured claim held." in read_closing(capfd)
     assert check([NEW]) == EXIT_OK
-    assert check([NEW]) == EXIT_OK
-    assert "pod memory.swap.max max 0 MiB" in read_closing(capfd)
+    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
     assert node.count_nodes() == 4
 
 

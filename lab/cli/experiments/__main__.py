@@ -29,6 +29,9 @@ def main(arguments: Sequence[str]) -> int:
     except LabError as error:
         console.print_error(str(error))
         return error.exit_code
+    except Interrupted as error:
+        console.print_error(f"{error}; the same command continues with what is missing")
+        return error.exit_code
     except OSError as error:
         console.print_error(explain_os_error(error))
         return model.EXIT_NODE
@@ -50,15 +53,14 @@ def _check_versions(texts: Sequence[str]) -> int:
         warn_about_real_images(artifacts)
     pairs, unpaired = plan_pairs(jobs)
     rounds = Rounds()
-    try:
-        rounds.measure_versions(jobs, pairs, len(skipped))
-        findings = rounds.confirm_changes(pairs)
-    except Interrupted as error:
-        console.print_error(f"{error}; the same command continues with what is missing")
-        return error.exit_code
-    exit_codes = rounds.runner.exit_codes
+    rounds.measure_versions(jobs, pairs, len(skipped))
     comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
-    closing.show_claims(comparisons, skipped)
+    try:
+        findings = rounds.confirm_changes(pairs)
+    finally:
+        # The verdicts do not depend on the repetitions.
+        closing.show_claims(comparisons, skipped)
+    exit_codes = rounds.runner.exit_codes
     closing.show_changes(pairs, findings, [*unpaired, *rounds.unavailable])
     closing.show_omissions(rounds.started, exit_codes, skipped)
     codes = [entry.exit_code for entry in skipped]

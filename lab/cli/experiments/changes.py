@@ -13,7 +13,7 @@ import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from lab.cli.experiments.jobs import name_experiment
+from lab.cli.experiments.jobs import Job, name_experiment
 from lab.cli.experiments.pairs import Pair
 from lab.core.formatting import group_pairs
 from lab.report import diff
@@ -72,8 +72,9 @@ class Findings:
     """What comparing some pairs found. The numbers count values."""
 
     changes: list[Change] = field(default_factory=list)
-    compared: int = 0
+    compared: list[Key] = field(default_factory=list)
     unconfirmed: int = 0
+    not_repeated: int = 0
     one_sided: int = 0
     gaps: list[Gap] = field(default_factory=list)
 
@@ -86,24 +87,30 @@ def compare_pair(pair: Pair) -> Findings:
     """Compare the stages whose attempts differ in nothing but Kubernetes. The changes are not confirmed yet."""
     findings = Findings()
     experiment = pair.now.lab.experiment
-    earlier = {reading.stage: reading for reading in pair.before.list_finished()}
-    later = {reading.stage: reading for reading in pair.now.list_finished()}
+    earlier = _read_observed(pair.before)
+    later = _read_observed(pair.now)
     for stage in pair.now.plan.stages:
         before = earlier.get(stage.name)
         now = later.get(stage.name)
         if before is None or now is None:
-            unfinished = pair.before if now else pair.now
-            findings.add_gap(pair, stage.name, f"{unfinished.label} has no complete attempt")
+            unmeasured = pair.before if now else pair.now
+            findings.add_gap(pair, stage.name, f"{unmeasured.label} was not measured")
             continue
         if causes := list_other_causes(before, now, experiment):
             versions = f"{pair.before.label} and {pair.now.label}"
-            findings.add_gap(pair, stage.name, f"{versions} also differ in {', '.join(causes)}")
+            advice = "so measure both again with `lab run`"
+            findings.add_gap(pair, stage.name, f"{versions} also differ in {', '.join(causes)}, {advice}")
             continue
         result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment)
         findings.one_sided += result.count("missing")
-        findings.compared += len(result.rows) - result.count("missing")
+        findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
         findings.changes += _list_changes(pair, now, result)
     return findings
+
+
+def _read_observed(job: Job) -> dict[str, Reading]:
+    """An incomplete attempt counts too: if a release rejects one pod, the values of the others are still wanted."""
+    return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
 
 
 def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
@@ -134,12 +141,11 @@ def plan_repetition(findings: Findings, number: int) -> Pair | None:
 
 
 def confirm(first: Findings, repetition: Pair | None) -> Findings:
-    """Keep the changes that the repetition shows in the same way. One that could not be repeated is a gap."""
+    """Keep the changes that the repetition shows in the same way. Count the others."""
     if repetition is None:
         return first
     second = compare_pair(repetition)
     again = {change.quantity.key: change.quantity for change in second.changes}
-    not_repeated = {gap.stage for gap in second.gaps}
     findings = replace(first, changes=[], gaps=[*first.gaps, *second.gaps])
     for change in first.changes:
         key = change.quantity.key
@@ -147,8 +153,10 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
             findings.changes.append(change)
         elif key in again and diff.is_same_change(change.quantity, again[key]):
             findings.changes.append(replace(change, repetitions_left=change.repetitions_left - 1))
-        elif change.attempt.stage not in not_repeated:
+        elif key in second.compared:
             findings.unconfirmed += 1
+        else:
+            findings.not_repeated += 1
     return findings
 
 
@@ -159,6 +167,7 @@ def combine(parts: Iterable[Findings]) -> Findings:
         total.changes += part.changes
         total.compared += part.compared
         total.unconfirmed += part.unconfirmed
+        total.not_repeated += part.not_repeated
         total.one_sided += part.one_sided
         total.gaps += part.gaps
     return total

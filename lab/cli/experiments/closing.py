@@ -62,7 +62,7 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
     if not findings.compared:
         return
     rows = changes.list_rows(findings.changes)
-    values = count(findings.compared, "compared value")
+    values = count(len(findings.compared), "compared value")
     if rows:
         console.show(
             f"\nFrom {before} to {now}, {len(findings.changes)} of {values} changed in every measurement.\n", "bold"
@@ -74,6 +74,8 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
         console.show(f"\nFrom {before} to {now}, no change was confirmed in {values}.", "bold")
     for number, row in enumerate(rows, start=1):
         console.show_line(f"{number}  {row.example.evidence}")
+    if findings.not_repeated:
+        console.show(f"Undecided: {count(findings.not_repeated, 'difference')} that could not be measured again.")
     rest = []
     if findings.unconfirmed:
         rest.append(f"{count(findings.unconfirmed, 'difference')} that did not repeat")

@@ -13,7 +13,6 @@ from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
 from lab.results.choice import choose
 from lab.results.contrast import Contrast, contrast, list_doubts
-from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt
 
@@ -52,10 +51,10 @@ class Comparison:
 def compare_claims(job: Job) -> Iterator[Comparison]:
     """Yield the claims that apply to the version of a job. Only the user's own attempts count for that version."""
     chosen = choose(job.lab.store.attempts(), job.lab.experiment).chosen
-    finished = {reading.stage: reading for reading in job.list_finished()}
+    readings = job.read_stages()
     for stage in job.plan.stages:
         attempts = [attempt for attempt in chosen if attempt.stage == stage.name]
-        now = finished.get(stage.name) or _read_incomplete(attempts, job)
+        now = readings.get(stage.name)
         before = _read_earlier(attempts, job, now) if now else None
         for claim in job.lab.claims.claims:
             if claim.stage == stage.name and language.applies(claim, job.cell):
@@ -78,14 +77,6 @@ def _contrast_claim(claim: Claim, before: Reading | None, now: Reading | None, j
 
 def _keep_verdict(claim: Claim, reading: Reading) -> Reading:
     return replace(reading, judgements=tuple(entry for entry in reading.judgements if entry.claim == claim.id))
-
-
-def _read_incomplete(attempts: Sequence[Attempt], job: Job) -> Reading | None:
-    """A complete attempt that the job does not count as finished is from another kind of node, or another release."""
-    own = [attempt for attempt in attempts if attempt.cell == job.cell and not attempt.is_reference]
-    current = [attempt for attempt in own if not list_changes(attempt, job.lab.experiment)]
-    reading = read(current[0], job.lab.claims) if current else None
-    return reading if reading and not reading.is_complete else None
 
 
 def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Reading | None:

@@ -12,7 +12,9 @@ from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
+from lab.results.choice import choose
 from lab.results.contrast import list_other_causes
+from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
@@ -63,8 +65,24 @@ class Job:
 
     def list_finished(self) -> list[Reading]:
         """Return the attempts that are current and complete, and that serve its purpose."""
-        readings = [read(attempt, self.lab.claims) for attempt in find_reusable(self.plan, self.lab)]
-        served = {reading.stage: reading for reading in self.serves.list_finished()} if self.serves else {}
+        return self._select([read(attempt, self.lab.claims) for attempt in find_reusable(self.plan, self.lab)])
+
+    def read_stages(self) -> dict[str, Reading]:
+        """Return the finished attempt of each stage, or else the user's current one that is incomplete."""
+        readings = {reading.stage: reading for reading in self.list_finished()}
+        missing = {stage.name for stage in self.plan.stages} - readings.keys()
+        incomplete = []
+        for attempt in choose(self.lab.store.attempts(), self.lab.experiment).chosen:
+            is_wanted = attempt.stage in missing and attempt.cell == self.cell and not attempt.is_reference
+            if is_wanted and not list_changes(attempt, self.lab.experiment):
+                missing.remove(attempt.stage)
+                incomplete.append(read(attempt, self.lab.claims))
+        # A complete attempt that is not finished is from another kind of node, or another release of the lab.
+        incomplete = [reading for reading in incomplete if not reading.is_complete]
+        return readings | {reading.stage: reading for reading in self._select(incomplete)}
+
+    def _select(self, readings: Sequence[Reading]) -> list[Reading]:
+        served = self.serves.read_stages() if self.serves and readings else {}
         return [reading for reading in readings if self._accepts(reading, served.get(reading.stage))]
 
     def _accepts(self, reading: Reading, served: Reading | None) -> bool:

@@ -1,4 +1,4 @@
-"""Pair each job with the same experiment on the newest earlier release, whose values are its baseline."""
+"""Pair each job with the same experiment on an earlier version, whose values are its baseline."""
 
 from __future__ import annotations
 
@@ -34,17 +34,22 @@ class Pair:
 
 
 def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
-    """Return a pair for each job, or else the reason against it."""
-    releases = _list_releases(jobs)
+    """Return a pair for each job, or else the reason against it.
+
+    A version is compared with the requested one before it, and the oldest with the newest earlier release.
+    """
+    requested = {Version.parse(job.cell.version): job.version for job in jobs}
+    releases = {release: release.text for release in _list_releases(jobs)}
     pairs = []
     unpaired = []
     for job in jobs:
         measured = Version.parse(job.cell.version)
-        earlier = [release for release in releases if release < measured]
+        candidates = releases if measured == min(requested) else requested
+        earlier = [candidate for candidate in candidates if candidate < measured]
         if not earlier:
             unpaired.append(Skipped(job.cell.label, "the lab knows no earlier release", EXIT_OK))
             continue
-        version = max(earlier).text
+        version = candidates[max(earlier)]
         try:
             pairs.append(Pair(plan_companion(job, version, Purpose.BASELINE), job))
         except LabError as error:
@@ -53,10 +58,9 @@ def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
 
 
 def _list_releases(jobs: Iterable[Job]) -> set[Version]:
-    """Return the releases that the lab pins, that were requested, or that the user has measured."""
+    """Return the releases that the lab pins, or that the user has measured."""
     cells: list[Cell] = []
     for job in jobs:
-        cells.append(job.cell)
         cells += [attempt.cell for attempt in job.lab.store.attempts() if not attempt.is_reference]
     versions = [*KNOWN["upstream"], *(cell.version for cell in cells)]
     return {Version.parse(version) for version in versions if RELEASE.fullmatch(version)}

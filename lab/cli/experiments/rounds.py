@@ -8,6 +8,7 @@ interrupted command continues where it stopped.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 
 from lab.cli.experiments import changes
 from lab.cli.experiments.changes import Findings
@@ -26,6 +27,7 @@ class Rounds:
         self.runner = Runner()
         self.started: list[Job] = []
         self.unavailable: list[Skipped] = []
+        self._tried: dict[tuple[Path, Cell, Path | None], set[str]] = {}
         self._has_binaries: dict[Cell, bool] = {}
 
     def measure_versions(self, jobs: Sequence[Job], pairs: Sequence[Pair], skipped: int) -> None:
@@ -62,9 +64,10 @@ class Rounds:
         """Queue and return the unfinished jobs, except those whose stages another job has measured or tried."""
         queued = []
         for job in jobs:
-            tried = {stage.name for other in self.started if _is_same_run(job, other) for stage in other.plan.stages}
-            is_needed = any(stage.name not in tried for stage in job.plan_rest().stages)
-            if is_needed and self._prepare(job):
+            tried = self._tried.setdefault((job.folder, job.cell, job.flags.results), set())
+            stages = {stage.name for stage in job.plan_rest().stages}
+            if stages - tried and self._prepare(job):
+                tried |= stages
                 self.started.append(job)
                 queued.append(job)
         self.runner.add(queued)
@@ -82,10 +85,6 @@ class Rounds:
                 self._has_binaries[job.cell] = False
                 self.unavailable.append(Skipped(job.cell.label, str(error), EXIT_OK))
         return self._has_binaries[job.cell]
-
-
-def _is_same_run(job: Job, other: Job) -> bool:
-    return (job.folder, job.cell, job.flags.results) == (other.folder, other.cell, other.flags.results)
 
 
 def _describe_baselines(jobs: Sequence[Job]) -> str:

@@ -106,7 +106,7 @@ class Value:
     ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
     the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
     ``subject`` is the same in every step and container: for ``start: container app cpu.weight``, it is
-    ``container cpu.weight``.
+    ``cpu.weight (container)``.
     """
 
     pod: str
@@ -301,7 +301,7 @@ class Field(Declaration[T]):
                 owner=owner,
                 label=label,
                 key=" ".join(keys),
-                subject=_join_words(place.kind, general_stem, *keys),
+                subject=_join_words(general_stem, *keys, place.kind and f"({place.kind})"),
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:

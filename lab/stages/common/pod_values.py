@@ -29,6 +29,8 @@ from lab.stages.common.declarations import (
 )
 
 MEMORY_USAGE = Rule(is_sampled=True, noise=8 * MIB)
+OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
+"""It follows ``oom_score_adj``, plus a few points for the memory that the process uses."""
 COUNTER = Rule(is_sampled=True, is_cumulative=True)
 
 
@@ -190,7 +192,7 @@ CONTAINER = Record[PodContainer](
             lambda item: item.observed.oom_score,
             PodContainer.locate_processes,
             quantity=lambda item: item.name_process_value("oom_score"),
-            rule=SAMPLED,
+            rule=OOM_SCORE,
         ),
         Field("expected", lambda item: _name_files(item.observed.expected), rule=NOT_COMPARED),
         Field(
