@@ -19,8 +19,8 @@ FOLDERS = {
     "timeline": "tests/data/captures/timeline",
     "steps": "tests/data/captures/steps",
     "resize": "tests/data/captures/resize/raw",
-    "oom": "experiments/one-process-too-many/results/_reference/upstream-v1.37.1/steps/0001/raw",
-    "pressure": "experiments/pressure/results/_reference/upstream-v1.37.1/steps/0001/raw",
+    "oom": "tests/data/captures/experiments/one-process-too-many",
+    "pressure": "tests/data/captures/experiments/pressure",
 }
 
 

@@ -6,7 +6,7 @@ from lab.workloads.steps.stage import STAGE
 from tests.helpers.raw import decide, read_raw
 
 PROBE = read_raw("tests/data/captures/earlier/startup-probe/upstream-v1.37.1/steps/0001/raw")
-RESIZE = read_raw("experiments/resize/results/_reference/upstream-v1.37.1/steps/0001/raw")
+RESIZE = read_raw("tests/data/captures/experiments/resize")
 
 
 def read_rows(raw, title, claimed=frozenset()):

@@ -16,7 +16,7 @@ from tests.helpers.captures import cut, edit_json, edit_records, edit_text, empt
 from tests.helpers.raw import ABSENT, decide, edit_pod, read_raw, set_fields
 
 RAW = read_raw("tests/data/captures/watch/raw")
-BUILD = read_raw("experiments/build-time/results/_reference/upstream-v1.37.1/watch/0001/raw")
+BUILD = read_raw("tests/data/captures/experiments/build-time")
 STATUS = "status.containerStatuses.0"
 FIELDS = ("ready", "restarts", "reason", "exit_code", "run_s", "peak_mib", "throttled_periods", "oom_kills")
 TRUE = [
