@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Mapping, Sequence
 
 from lab.cli.experiments import changes
@@ -16,6 +17,7 @@ from lab.report.diff import format_points
 from lab.terminal import console
 
 NOT_MEASURED = "not measured"
+MAX_VALUE_CHARS = 60
 
 
 def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -> None:
@@ -87,8 +89,8 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
 
 def _format_change(number: int, row: Row) -> list[str]:
     quantity = row.example.quantity
-    before = format_points(quantity.a, quantity.unit)
-    now = format_points(quantity.b, quantity.unit)
+    before = textwrap.shorten(format_points(quantity.a, quantity.unit), MAX_VALUE_CHARS)
+    now = textwrap.shorten(format_points(quantity.b, quantity.unit), MAX_VALUE_CHARS)
     return [str(number), row.example.value.subject, before, now, str(row.pods or "-"), row.example.owner]
 
 

@@ -215,7 +215,7 @@ CONTAINER = Record[PodContainer](
 VOLUME = Record[dict[str, Sourced]](
     [
         Field("size_mib", lambda sizes: sizes["size_mib"], rule=SETTING, table_order=1),
-        Field("used_mib", lambda sizes: sizes["used_mib"], table_order=1),
+        Field("used_mib", lambda sizes: sizes["used_mib"], rule=Rule(is_sampled=True, noise=1), table_order=1),
     ],
     locate=locate_by_title("volume {}"),
 )
