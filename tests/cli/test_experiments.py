@@ -335,7 +335,7 @@ def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert "class of the cgroup (pod) Burstable BestEffort" in closing
+    assert "slice (pod) kubepods-burstable kubepods-besteffort" in closing
     assert "agree" not in closing
     assert closing.endswith("Not listed: 1 difference that did not repeat.")
 

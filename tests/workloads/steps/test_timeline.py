@@ -16,7 +16,7 @@ from lab.results.store import Store
 from lab.workloads.steps import stage, waits
 from lab.workloads.steps.snapshot import Journal
 from tests.conftest import ROOT
-from tests.helpers.captures import cell_of, read_tables
+from tests.helpers.captures import read_tables
 from tests.helpers.raw import decide, read_raw
 
 RAW = read_raw("tests/data/captures/timeline")
@@ -77,8 +77,8 @@ def test_an_attempt_without_events_has_no_duration_and_no_preemptions():
 
 
 def test_the_oom_victim_of_a_deleted_pod_keeps_its_name():
-    attempt = Store(ROOT / "experiments/one-process-too-many/results").attempts(cell=cell_of("v1.37.1"))[-1]
-    assert stage.STAGE.view(stage.parse(attempt.raw()))["steps"]["without the first pod"]["killed"] == ("by-default",)
+    raw = read_raw("tests/data/captures/experiments/one-process-too-many")
+    assert stage.STAGE.view(stage.parse(raw))["steps"]["without the first pod"]["killed"] == ("by-default",)
 
 
 def test_no_line_of_the_journal_falls_between_two_steps():
