@@ -355,7 +355,7 @@ def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
     assert f"Values not compared: - {OLD} (repetition) was not measured: bundled (class)" in closing
-    assert "Undecided: 1 difference that could not be measured again." in closing
+    assert "Undecided: 1 difference in bundled, which a repetition could not measure." in closing
     assert "did not repeat" not in closing
     assert check([NEW]) == EXIT_OK
     assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)

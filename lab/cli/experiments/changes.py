@@ -74,7 +74,7 @@ class Findings:
     changes: list[Change] = field(default_factory=list)
     compared: list[Key] = field(default_factory=list)
     unconfirmed: int = 0
-    not_repeated: int = 0
+    not_repeated: list[Change] = field(default_factory=list)
     one_sided: int = 0
     gaps: list[Gap] = field(default_factory=list)
 
@@ -146,7 +146,7 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
         return first
     second = compare_pair(repetition)
     again = {change.quantity.key: change.quantity for change in second.changes}
-    findings = replace(first, changes=[], gaps=[*first.gaps, *second.gaps])
+    findings = replace(first, changes=[], not_repeated=[*first.not_repeated], gaps=[*first.gaps, *second.gaps])
     for change in first.changes:
         key = change.quantity.key
         if not change.repetitions_left:
@@ -156,7 +156,7 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
         elif key in second.compared:
             findings.unconfirmed += 1
         else:
-            findings.not_repeated += 1
+            findings.not_repeated.append(change)
     return findings
 
 

@@ -77,7 +77,9 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
     for number, row in enumerate(rows, start=1):
         console.show_line(f"{number}  {row.example.evidence}")
     if findings.not_repeated:
-        console.show(f"Undecided: {count(findings.not_repeated, 'difference')} that could not be measured again.")
+        differences = count(len(findings.not_repeated), "difference")
+        names = ", ".join(dict.fromkeys(name_experiment(change.pair.now.folder) for change in findings.not_repeated))
+        console.show(f"Undecided: {differences} in {names}, which a repetition could not measure.")
     rest = []
     if findings.unconfirmed:
         rest.append(f"{count(findings.unconfirmed, 'difference')} that did not repeat")
