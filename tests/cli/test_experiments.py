@@ -260,12 +260,7 @@ def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, 
 
     assert check([OLD]) == EXIT_OK
     closing = read_closing(capfd)
-    for row in (
-        "class (pod) BestEffort",
-        "cpu.weight (pod) 1 4",
-        "cpu.max (pod) max",
-        "oom_score_adj (container) 1000",
-    ):
+    for row in ("class (pod) BestEffort", "cpu.weight (pod) 1 4", "cpu.max (pod) max", "oom_score_adj", "1000 937"):
         assert row in closing
 
 
