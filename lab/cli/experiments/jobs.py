@@ -16,6 +16,7 @@ from lab.results.choice import choose
 from lab.results.contrast import list_other_causes
 from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read
+from lab.runner import cores
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -107,11 +108,12 @@ class Job:
         return estimate_duration(self.plan_rest(), self.lab)
 
     def count_parallel(self) -> int:
-        """Return how many such nodes `lab run` would start at a time."""
+        """Return how many such nodes have cores of their own. Nodes that share cores hide each other's values."""
         if any(stage.quiet for stage in self.plan_rest().stages):
             return 1
         node = self.lab.experiment.node
-        return count_parallel_nodes(node.memory_mib, node.cpus)
+        fitting = count_parallel_nodes(node.memory_mib, node.cpus)
+        return len(cores.divide(cores.list_cores(), node.cpus, fitting, keeps_spare=False)) or 1
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Run jobs as processes of `lab run`, as many at a time as it would start nodes for several versions."""
+"""Run jobs as processes of `lab run`, as many at a time as have cores of their own."""
 
 from __future__ import annotations
 
