@@ -25,6 +25,8 @@ from lab.core.model import (
     Interrupted,
     NodeError,
 )
+from lab.stages.common.contract import Stage
+from lab.stages.common.declarations import SAMPLED, Value
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
@@ -61,7 +63,12 @@ def runs(experiment, node, monkeypatch):
     monkeypatch.setattr(running, "subprocess", SimpleNamespace(Popen=Process, DEVNULL=None, STDOUT=None))
     monkeypatch.setattr(running, "POLL_S", 0)
     monkeypatch.setattr(jobs, "count_parallel_nodes", lambda memory_mib, cpus: 2)
+    set_cores(monkeypatch, 4)
     return runs
+
+
+def set_cores(monkeypatch, number):
+    monkeypatch.setattr(jobs.cores, "list_cores", lambda: [frozenset({cpu}) for cpu in range(number)])
 
 
 def read_closing(capfd):
@@ -133,6 +140,14 @@ def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment
     assert check([NEW]) == EXIT_OK
     assert runs.folders == [".", "experiments/other", "."]
     assert "`lab run` exited with 5, and then alone with 0" in read_closing(capfd)
+
+
+@pytest.mark.parametrize(("cores", "nodes"), [(1, 1), (2, 1), (3, 1), (4, 2), (16, 2)])
+def test_nodes_do_not_share_cores(runs, monkeypatch, cores, nodes):
+    set_cores(monkeypatch, cores)
+    [job], _ = jobs.plan_jobs([NEW], None)
+
+    assert job.count_parallel() == nodes
 
 
 def test_an_unknown_verdict_is_no_pass(node, runs, capfd):
@@ -355,6 +370,31 @@ def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs
     assert check([NEW]) == EXIT_OK
     assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
     assert len(runs.versions) == 5
+
+
+def withhold(monkeypatch, **fields):
+    """Let every attempt have one more value, which a starved node may have decided."""
+    list_values = Stage.values
+    extra = Value(pod="be", quantity="probe", value=None, is_withheld=True, **fields)
+    monkeypatch.setattr(Stage, "values", lambda stage, observation: [*list_values(stage, observation), extra])
+
+
+def test_values_that_a_busy_machine_hid_are_named_although_the_claims_hold(node, runs, capfd, monkeypatch):
+    withhold(monkeypatch)
+    node.texts_by_version[NEW] = set_swap("0")
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert f"- a busy machine hid some values of {NEW}, so measure both versions again" in closing
+    assert "memory.swap.max (pod) max 0 MiB" in closing
+    assert "(repetition)" not in closing, "it has confirmed all that it had to"
+
+
+def test_a_hidden_duration_could_not_have_been_a_change(runs, capfd, monkeypatch):
+    withhold(monkeypatch, unit="s", rule=SAMPLED)
+
+    assert check([NEW]) == EXIT_OK
+    assert "not compared" not in read_closing(capfd)
 
 
 def test_an_interrupted_repetition_continues(node, runs, capfd):

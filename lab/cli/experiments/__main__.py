@@ -45,7 +45,9 @@ def main(arguments: Sequence[str]) -> int:
 
 def _check_versions(texts: Sequence[str]) -> int:
     artifacts = Path(os.environ["LAB_ARTIFACTS"]) if os.environ.get("LAB_ARTIFACTS") else None
-    jobs, skipped = plan_jobs(_resolve_versions(texts), artifacts)
+    versions = _resolve_versions(texts)
+    console.say("reading the experiments and their stored results")
+    jobs, skipped = plan_jobs(versions, artifacts)
     if not jobs:
         closing.show_omissions(jobs, {}, skipped)
         raise UsageError("no experiment can run")
@@ -54,6 +56,7 @@ def _check_versions(texts: Sequence[str]) -> int:
     pairs, unpaired = plan_pairs(jobs)
     rounds = Rounds()
     rounds.measure_versions(jobs, pairs, len(skipped))
+    console.say("comparing the results with those of the earlier release")
     comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
     try:
         findings = rounds.confirm_changes(pairs)

@@ -101,6 +101,10 @@ def compare_pair(pair: Pair) -> Findings:
             advice = "so measure both again with `lab run`"
             findings.add_gap(pair, stage.name, f"{versions} also differ in {', '.join(causes)}, {advice}")
             continue
+        for job, attempt in ((pair.before, before), (pair.now, now)):
+            if _withholds_values(attempt):
+                advice = "so measure both versions again with `lab run` when it is idle"
+                findings.add_gap(pair, stage.name, f"a busy machine hid some values of {job.label}, {advice}")
         result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment)
         findings.one_sided += result.count("missing")
         findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
@@ -111,6 +115,12 @@ def compare_pair(pair: Pair) -> Findings:
 def _read_observed(job: Job) -> dict[str, Reading]:
     """An incomplete attempt counts too: if a release rejects one pod, the values of the others are still wanted."""
     return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
+
+
+def _withholds_values(attempt: Reading) -> bool:
+    """Its claims can hold although the values that would show a change are unknown."""
+    values = by_name[attempt.stage].values(attempt.observation)
+    return any(value.is_withheld and diff.can_one_value_change(value.rule, value.unit) for value in values)
 
 
 def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
@@ -146,7 +156,7 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
         return first
     second = compare_pair(repetition)
     again = {change.quantity.key: change.quantity for change in second.changes}
-    findings = replace(first, changes=[], not_repeated=[*first.not_repeated], gaps=[*first.gaps, *second.gaps])
+    findings = replace(first, changes=[], not_repeated=[*first.not_repeated], gaps=[*first.gaps])
     for change in first.changes:
         key = change.quantity.key
         if not change.repetitions_left:
@@ -157,6 +167,8 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
             findings.unconfirmed += 1
         else:
             findings.not_repeated.append(change)
+    undecided = {change.attempt.stage for change in findings.not_repeated}
+    findings.gaps += [gap for gap in second.gaps if gap.stage in undecided and gap not in first.gaps]
     return findings
 
 

@@ -106,7 +106,7 @@ class Value:
     ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
     the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
     ``subject`` is the same in every step and container: for ``start: container app cpu.weight``, it is
-    ``cpu.weight (container)``.
+    ``cpu.weight (container)``. ``is_withheld`` means that it is missing because a starved node may have decided it.
     """
 
     pod: str
@@ -122,6 +122,7 @@ class Value:
     label: str = ""
     key: str = ""
     subject: str = ""
+    is_withheld: bool = False
 
     @property
     def quantity_in_step(self) -> str:
@@ -302,6 +303,7 @@ class Field(Declaration[T]):
                 label=label,
                 key=" ".join(keys),
                 subject=_join_words(general_stem, *keys, place.kind and f"({place.kind})"),
+                is_withheld=is_unknown,
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:

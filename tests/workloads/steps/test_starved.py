@@ -29,6 +29,15 @@ def test_a_slow_shutdown_or_step_is_unknown(expression):
     assert "the node was starved" in judgement.reason
 
 
+def test_a_withheld_value_is_told_from_an_absent_one():
+    def list_withheld(raw):
+        values = stage.STAGE.values(stage.STAGE.parse(raw))
+        return {(value.pod, value.quantity) for value in values if value.is_withheld}
+
+    assert ("urgent", "delete: shutdown_s") in list_withheld(STARVED)
+    assert not list_withheld(RAW)
+
+
 def test_evictions_preemptions_and_a_programs_own_exit_stand():
     expression = (
         "steps.scratch.evicted == ['scratch'] and steps.urgent.preempted == ['batch'] "
