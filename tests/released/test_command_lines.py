@@ -168,8 +168,20 @@ lab run my-question --versions 1.37 --path PodLevelResources=on,off,on --provide
 lab run my-question --versions 1.37 --quick --provider local
 lab scan --helm CHART -f FILE
 """
+RELEASE_0_10_0 = """\
+lab diff v1.36.5 v1.37.1 --experiment experiments/survey
+lab run --versions v1.34.12,v1.37.1 --stages class,kernel --missing --provider local
+lab scan --helm shop -f production.yaml
+"""
 DOCUMENTED = (
-    RELEASE_0_1_0_A + RELEASE_0_1_0_B + RELEASE_0_2_0_D + RELEASE_0_4_0 + RELEASE_0_7_1 + RELEASE_0_8_0 + RELEASE_0_9_0
+    RELEASE_0_1_0_A
+    + RELEASE_0_1_0_B
+    + RELEASE_0_2_0_D
+    + RELEASE_0_4_0
+    + RELEASE_0_7_1
+    + RELEASE_0_8_0
+    + RELEASE_0_9_0
+    + RELEASE_0_10_0
 )
 GONE = """\
 lab demo
