@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -34,8 +34,10 @@ from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, Tone, format
 
 FAILURES_FILE = "not-running.json"
 
-CGROUP_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("0", "max")}
+POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
 """The values of the cgroup files that the kubelet sets only with optional features."""
+CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
+"""With `NoSwap`, every container has a swap limit of 0."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
@@ -117,10 +119,10 @@ def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entr
     has_wrong_class = qos_class.choose_tone(pod.cgroup_class, spec) == "bad"
     tone: Tone = "bad-if-changed" if has_wrong_class else ""
     yield Entry(("slice",), format_known(pod.slice), tone=tone)
-    yield from _iter_files("pod", pod.cgroup, tone)
+    yield from _iter_files("pod", pod.cgroup, POD_DEFAULTS, tone)
     for container in pod.containers:
         owner = f"container {container.name}" if names_containers else "container"
-        yield from _iter_files(owner, container.cgroup, tone, independent=COMPARED)
+        yield from _iter_files(owner, container.cgroup, CONTAINER_DEFAULTS, tone, independent=COMPARED)
         adjustments = sorted(set(container.oom_score_adjs))
         text = " or ".join(map(str, adjustments)) or UNKNOWN
         row = f"{owner} oom_score_adj" if names_containers else "oom_score_adj"
@@ -129,11 +131,17 @@ def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entr
         yield Entry((value.quantity,), format_with_unit(value.value, value.unit))
 
 
-def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Sequence[str] = ()) -> Iterator[Entry]:
+def _iter_files(
+    owner: str,
+    cgroup: ObservedCgroup,
+    defaults: Mapping[str, Sequence[str]],
+    tone: Tone,
+    independent: Sequence[str] = (),
+) -> Iterator[Entry]:
     """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
     for value in CGROUP.list_values(Cgroup(cgroup), key=owner):
         file = value.label
-        is_default = file in CGROUP_DEFAULTS and cgroup.files[file] in (None, *CGROUP_DEFAULTS[file])
+        is_default = file in defaults and cgroup.files[file] in (None, *defaults[file])
         file_tone: Tone = tone if file in FILES and file not in independent else ""
         text = format_with_unit(value.value, value.unit)
         yield Entry((value.quantity,), text, tone=file_tone, is_default=is_default)

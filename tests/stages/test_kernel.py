@@ -126,6 +126,15 @@ def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     assert re.findall(r"\d+", note) == ["17", "4"], "the observed and the computed weight"
 
 
+def test_a_swap_limit_of_zero_is_news_for_a_pod_but_not_for_a_container():
+    raw = load("v1.37.1", STAGE)
+    set_file("plr-burstable", "pod", "memory.swap.max", "0")(raw)
+    settings, *_ = kernel.tables(observation_of(STAGE, "v1.37.1", raw), {})
+
+    shown = {(*entry.row, entry.column) for entry in settings.entries if not entry.is_default}
+    assert {entry for entry in shown if "swap" in entry[0]} == {("pod memory.swap.max", "plr-burstable")}
+
+
 # --- mutants ----------------------------------------------------------------------------------------------------------
 
 
