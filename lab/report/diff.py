@@ -333,13 +333,8 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
         return "slight"
     if _are_near(median(left), median(right), rule):
         return "slight"
-    return "changed" if is_repeated or can_one_value_change(rule, unit) else "slight"
-
-
-def can_one_value_change(rule: Rule, unit: str) -> bool:
-    """Return whether a single value on each side can count as a change."""
-    is_plain_duration = rule.is_sampled and unit == "s" and not rule.noise
-    return rule.is_compared and not is_plain_duration
+    is_single_timing = unit == "s" and not rule.noise and not is_repeated
+    return "slight" if is_single_timing else "changed"
 
 
 def is_same_change(first: Quantity, second: Quantity) -> bool:

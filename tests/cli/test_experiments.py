@@ -26,7 +26,7 @@ from lab.core.model import (
     NodeError,
 )
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import SAMPLED, Value
+from lab.stages.common.declarations import Value
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
@@ -320,8 +320,9 @@ def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, mon
         ([TEXTS, TEXTS], [set_swap("0"), set_swap("1048576")]),
         ([TEXTS, set_swap("0")], [set_swap("0"), TEXTS]),
         ([set_score(100), set_score(900)], [set_score(500), set_score(300)]),
+        ([TEXTS, TEXTS], [set_swap("0"), set_swap(None)]),
     ],
-    ids=["gone", "another value", "reversed", "overlapping samples"],
+    ids=["gone", "another value", "reversed", "overlapping samples", "absent"],
 )
 def test_a_difference_that_does_not_repeat_is_only_counted(node, runs, capfd, old, new):
     script(node, runs, {OLD: list(old), NEW: list(new)})
@@ -379,19 +380,28 @@ def withhold(monkeypatch, **fields):
     monkeypatch.setattr(Stage, "values", lambda stage, observation: [*list_values(stage, observation), extra])
 
 
-def test_values_that_a_busy_machine_hid_are_named_although_the_claims_hold(node, runs, capfd, monkeypatch):
+def test_values_that_a_starved_node_hid_are_named_although_the_claims_hold(node, runs, capfd, monkeypatch):
     withhold(monkeypatch)
     node.texts_by_version[NEW] = set_swap("0")
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert f"- a busy machine hid some values of {NEW}, so measure both versions again" in closing
+    assert f"- a starved node left some values of {NEW} unknown: bundled (class)" in closing
     assert "memory.swap.max (pod) max 0 MiB" in closing
     assert "(repetition)" not in closing, "it has confirmed all that it had to"
 
 
-def test_a_hidden_duration_could_not_have_been_a_change(runs, capfd, monkeypatch):
-    withhold(monkeypatch, unit="s", rule=SAMPLED)
+def test_the_next_start_measures_what_a_starved_node_hid(runs, capfd, monkeypatch):
+    withhold(monkeypatch)
+
+    assert check([NEW]) == EXIT_OK
+    assert read_closing(capfd).endswith("The same command measures what is missing or unknown again.")
+    assert check([NEW]) == EXIT_OK
+    assert runs.folders == [".", "."]
+
+
+def test_a_hidden_duration_is_no_reason_to_measure_again(runs, capfd, monkeypatch):
+    withhold(monkeypatch, unit="s")
 
     assert check([NEW]) == EXIT_OK
     assert "not compared" not in read_closing(capfd)

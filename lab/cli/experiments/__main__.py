@@ -72,7 +72,7 @@ def _check_versions(texts: Sequence[str]) -> int:
     # Baselines and repetitions decide no claim, but no node may be left behind in silence.
     codes += [model.EXIT_LEFT_BEHIND for history in exit_codes.values() if model.EXIT_LEFT_BEHIND in history]
     codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
-    if any(job.plan_rest().stages for job in jobs):
+    if any(len(job.list_finished()) < len(job.plan.stages) for job in jobs):
         codes.append(model.EXIT_UNKNOWN)
     if any(job.plan_rest().stages for job in rounds.started):
         console.show("\nThe same command measures what is missing or unknown again.")

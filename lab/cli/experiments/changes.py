@@ -13,7 +13,7 @@ import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from lab.cli.experiments.jobs import Job, name_experiment
+from lab.cli.experiments.jobs import Job, name_experiment, withholds_values
 from lab.cli.experiments.pairs import Pair
 from lab.core.formatting import group_pairs
 from lab.report import diff
@@ -102,9 +102,8 @@ def compare_pair(pair: Pair) -> Findings:
             findings.add_gap(pair, stage.name, f"{versions} also differ in {', '.join(causes)}, {advice}")
             continue
         for job, attempt in ((pair.before, before), (pair.now, now)):
-            if _withholds_values(attempt):
-                advice = "so measure both versions again with `lab run` when it is idle"
-                findings.add_gap(pair, stage.name, f"a busy machine hid some values of {job.label}, {advice}")
+            if withholds_values(attempt):
+                findings.add_gap(pair, stage.name, f"a starved node left some values of {job.label} unknown")
         result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment)
         findings.one_sided += result.count("missing")
         findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
@@ -115,12 +114,6 @@ def compare_pair(pair: Pair) -> Findings:
 def _read_observed(job: Job) -> dict[str, Reading]:
     """An incomplete attempt counts too: if a release rejects one pod, the values of the others are still wanted."""
     return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
-
-
-def _withholds_values(attempt: Reading) -> bool:
-    """Its claims can hold although the values that would show a change are unknown."""
-    values = by_name[attempt.stage].values(attempt.observation)
-    return any(value.is_withheld and diff.can_one_value_change(value.rule, value.unit) for value in values)
 
 
 def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
@@ -151,10 +144,15 @@ def plan_repetition(findings: Findings, number: int) -> Pair | None:
 
 
 def confirm(first: Findings, repetition: Pair | None) -> Findings:
-    """Keep the changes that the repetition shows in the same way. Count the others."""
+    """Keep the changes that the repetition shows in the same way. Count the others.
+
+    A value that a complete repetition lacks, such as the exit code of a container that ended otherwise, did not repeat.
+    """
     if repetition is None:
         return first
     second = compare_pair(repetition)
+    incomplete = {gap.stage for gap in second.gaps}
+    incomplete |= {stage.name for job in (repetition.before, repetition.now) for stage in job.plan_rest().stages}
     again = {change.quantity.key: change.quantity for change in second.changes}
     findings = replace(first, changes=[], not_repeated=[*first.not_repeated], gaps=[*first.gaps])
     for change in first.changes:
@@ -163,7 +161,7 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
             findings.changes.append(change)
         elif key in again and diff.is_same_change(change.quantity, again[key]):
             findings.changes.append(replace(change, repetitions_left=change.repetitions_left - 1))
-        elif key in second.compared:
+        elif key in second.compared or change.attempt.stage not in incomplete:
             findings.unconfirmed += 1
         else:
             findings.not_repeated.append(change)

@@ -22,6 +22,7 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import count_parallel_nodes, find_reusable
 from lab.runner.validation import explain_uncommitted, validate
+from lab.stages import by_name
 
 BUNDLED_NAME = "bundled"
 LOCAL = NodeFlags(provider="local", given={})
@@ -98,8 +99,8 @@ class Job:
         return is_newer or not list_other_causes(reading, served, self.lab.experiment)
 
     def plan_rest(self) -> Plan:
-        """Return the plan of the stages that are not finished."""
-        finished = {reading.stage for reading in self.list_finished()}
+        """Return the plan of the stages that are not finished, or of which a starved node left values unknown."""
+        finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading)}
         stages = tuple(stage for stage in self.plan.stages if stage.name not in finished)
         return replace(self.plan, stages=stages, only_missing=False)
 
@@ -134,6 +135,15 @@ class _Unsuitable(LabError):
 def name_experiment(folder: Path) -> str:
     """Return the name of the experiment in a folder that is relative to the root of the clone."""
     return folder.name or BUNDLED_NAME
+
+
+def withholds_values(attempt: Reading) -> bool:
+    """Return whether a starved node left a compared value unknown, which it can do although all claims hold.
+
+    Durations do not count: a few slow seconds make one unknown, as they did in several attempts of the reference.
+    """
+    values = by_name[attempt.stage].values(attempt.observation)
+    return any(value.is_withheld and value.rule.is_compared and value.unit != "s" for value in values)
 
 
 def list_folders() -> list[Path]:
