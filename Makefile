@@ -1,4 +1,5 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
+# macOS has GNU Make 3.81, so this file uses no newer syntax.
 .DEFAULT_GOAL := help
 .PHONY: help setup packages test-packages venv-package run article experiments summary test test-fast e2e lint mutate confirm-k3s constraints clean
 
@@ -20,6 +21,10 @@ endif
 
 BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable
+INSTALL_PACKAGES := sh scripts/install-packages.sh
+# Any Python can run this. Its version is `requires-python` in pyproject.toml.
+CHECK_PYTHON := import sys; sys.version_info >= (3, 11) or sys.exit("%s is Python %s, but the lab needs 3.11 or later: \
+	install a newer one and name it, as in make %s PYTHON=python3.13" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
 # A worker runs whole files, whose tests share their node. tests/conftest.py chooses their order and the number of workers.
 PARALLEL := --numprocesses=auto --dist=loadfile --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
@@ -27,43 +32,33 @@ PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc
 	python3-venv uidmap xz-utils
 # Only one engine needs each of these. They are skipped if APT does not know them; a run then names those it needs.
 OPTIONAL_PACKAGES := libvdeplug-slirp qemu-system-x86 qemu-utils vdeplug
+TEST_PACKAGES := skopeo $(if $(shell command -v busybox 2>/dev/null),,busybox-static)
 # Without a provider, a DigitalOcean token in the environment would rent droplets.
 LOCAL := $(if $(filter --provider% --host%,$(RUN_FLAGS)),,--provider local)
 # `make article` uses the lab's own choice: droplets if a token is set, unless its flags select other nodes.
 REMOTE_HINTS = $(DIGITALOCEAN_TOKEN)$(DIGITALOCEAN_ACCESS_TOKEN)$(filter --provider% --host%,$(RUN_FLAGS))
 ARTICLE_PACKAGES := $(if $(filter local --provider=local,$(RUN_FLAGS)),packages,$(if $(REMOTE_HINTS),,packages))
-REGISTRY := $(if $(shell command -v dpkg-query),$(BIN)/docker-registry)
+REGISTRY := $(if $(shell command -v dpkg-query 2>/dev/null),$(BIN)/docker-registry)
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1: /p' Makefile
 
 setup: packages test-packages .venv/.tools $(REGISTRY) ## install missing Debian packages, and create .venv with the lab and the development tools
 
-# Install only missing packages, so that root is not needed once they are present.
-# Without APT there is nothing to do: the lab itself explains what a local node lacks.
-test-packages: private PACKAGES := skopeo $(if $(shell command -v busybox),,busybox-static)
-test-packages: private OPTIONAL_PACKAGES :=
-test-packages: | packages
-venv-package: private PACKAGES = $(shell $(PYTHON) -c 'import ensurepip' 2>/dev/null || echo python3-venv)
-venv-package: private OPTIONAL_PACKAGES :=
-packages test-packages venv-package:
-	@command -v dpkg-query >/dev/null || exit 0; \
-	is_installed() { dpkg-query --show --showformat='$${db:Status-Status}\n' $$1 2>/dev/null | grep -qx installed; }; \
-	is_known() { LC_ALL=C apt-cache policy $$1 | grep -q "Candidate: [0-9]"; }; \
-	list_missing() { \
-		for name in $(PACKAGES); do is_installed $$name || echo $$name; done; \
-		for name in $(OPTIONAL_PACKAGES); do is_installed $$name || ! is_known $$name || echo $$name; done; \
-	}; \
-	[ -z "$$(list_missing)" ] || { \
-		echo "setup: installing Debian packages:" $$(list_missing); \
-		as_root=$$([ "$$(id -u)" -eq 0 ] || echo sudo); \
-		$$as_root apt-get update -qq; \
-		$$as_root env DEBIAN_FRONTEND=noninteractive apt-get install -yqq --no-install-recommends \
-			-o DPkg::Lock::Timeout=300 $$(list_missing); \
-	}
+packages:
+	@$(INSTALL_PACKAGES) '$(PACKAGES)' '$(OPTIONAL_PACKAGES)'
 
+test-packages: | packages
+	@$(INSTALL_PACKAGES) '$(TEST_PACKAGES)'
+
+# A complete .venv has its own Python, so PYTHON need not be given again.
+venv-package:
+	@test -e .venv/.installed || $(PYTHON) -c '$(CHECK_PYTHON)' '$(PYTHON)' '$(MAKECMDGOALS)'
+	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || $(INSTALL_PACKAGES) python3-venv
+
+# Without --clear, the .venv of a failed installation would keep its links to the Python that created it.
 .venv/.installed: pyproject.toml constraints.txt | venv-package
-	$(PYTHON) -m venv .venv
+	test -e $@ || $(PYTHON) -m venv --clear .venv
 	$(INSTALL) '.[run]'
 	@touch $@
 
@@ -114,7 +109,7 @@ lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run \
-		experiments/*.sh experiments/*/images/*.sh benchmarks/programs/*.sh
+		experiments/*.sh experiments/*/images/*.sh benchmarks/programs/*.sh scripts/*.sh
 
 mutate: .venv/.mutmut ## mutation-test the code that decides a verdict; needs no node, works in build/mutation/
 	$(BIN)/python benchmarks/mutation.py $(MUTATE)

@@ -1,9 +1,11 @@
 """The Makefile's targets, with fake package tools."""
 
 import os
+import re
 import shlex
 import shutil
 import subprocess
+import sys
 import tomllib
 from itertools import chain
 
@@ -64,7 +66,7 @@ def test_a_target_without_local_nodes_needs_no_apt(tmp_path, target):
     """The fake Python creates an environment whose programs only print their arguments."""
     tools = tmp_path / "bin"
     tools.mkdir()
-    for name in ("sh", "mkdir", "ln", "touch"):
+    for name in ("sh", "mkdir", "ln", "test", "touch"):
         (tools / name).symlink_to(shutil.which(name))
     links = "pip lab pytest ruff mypy lint-imports shellcheck"
     script = (
@@ -73,6 +75,7 @@ def test_a_target_without_local_nodes_needs_no_apt(tmp_path, target):
     for name, text in {"python3": script, "echo": 'echo "$@"'}.items():
         (tools / name).write_text(f"#!/bin/sh\n{text}\n")
         (tools / name).chmod(0o755)
+    (tmp_path / "scripts").symlink_to(ROOT / "scripts")
     (tmp_path / "tests/e2e").mkdir(parents=True)
     for name in ("pyproject.toml", "constraints.txt", "tests/e2e/confirm_k3s.sh"):
         (tmp_path / name).touch()
@@ -81,6 +84,69 @@ def test_a_target_without_local_nodes_needs_no_apt(tmp_path, target):
 
     assert (result.returncode, result.stderr) == (0, "")
     assert "--constraint constraints.txt" in result.stdout
+
+
+NEWER_SYNTAX = re.compile(
+    r"\b(private|undefine)\s|^-?load\s|^define .*=|^[\w ]+(::=|:::=|!=)|&:|\$\((file|guile|let|intcmp)\s"
+    r"|\.(ONESHELL|RECIPEPREFIX|SHELLFLAGS|SHELLSTATUS|EXTRA_PREREQS|WAIT|NOTINTERMEDIATE)\b"
+    r"|^[^\t].*:\s*(export|override)\s+(export|override)\s"
+)
+"""What the releases of GNU Make after 3.81 have added."""
+
+
+def test_the_makefile_has_only_the_syntax_of_the_make_of_macos():
+    lines = [line.partition("#")[0] for line in (ROOT / "Makefile").read_text().splitlines()]
+    assert list(filter(NEWER_SYNTAX.search, lines)) == []
+
+
+@pytest.fixture
+def make_with_python(tmp_path):
+    """Runs `make summary` with a Python that claims a version. Its environments have programs that do nothing."""
+    for name in ("pyproject.toml", "constraints.txt"):
+        (tmp_path / name).touch()
+    (tmp_path / "fake.py").write_text(
+        """
+import os, shutil, sys, venv
+version, option, *sys.argv = sys.argv[1:]
+if option == "-m":
+    venv.create(".venv", clear="--clear" in sys.argv, symlinks=True)
+    for name in ("pip", "lab"):
+        os.symlink(shutil.which("true"), f".venv/bin/{name}")
+elif "ensurepip" not in sys.argv[0]:
+    sys.version, sys.version_info = version, tuple(map(int, version.split(".")))
+    exec(sys.argv[0])
+"""
+    )
+
+    def run(version):
+        argv = ["make", "--silent", f"--file={ROOT}/Makefile", "summary", f"PYTHON={sys.executable} fake.py {version}"]
+        return subprocess.run(argv, cwd=tmp_path, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+
+    return run
+
+
+def test_an_old_python_is_named_with_a_remedy_that_replaces_its_environment(tmp_path, make_with_python):
+    oldest = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["requires-python"].removeprefix(">=")
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (tmp_path / ".venv/bin/python3.10").touch()
+
+    refused = make_with_python("3.10.13")
+
+    assert refused.returncode != 0
+    line = refused.stderr.splitlines()[0]
+    assert f"is Python 3.10.13, but the lab needs {oldest} or later" in line
+    assert "make summary PYTHON=" in line
+    assert make_with_python(f"{oldest}.0").returncode == 0
+    assert not (tmp_path / ".venv/bin/python3.10").exists()
+
+
+def test_a_complete_environment_is_updated_whatever_the_default_python(tmp_path, make_with_python):
+    assert make_with_python("3.13.0").returncode == 0
+    (tmp_path / ".venv/bin/other").touch()
+    os.utime(tmp_path / ".venv/.installed", (0, 0))
+
+    assert make_with_python("3.9.6").returncode == 0
+    assert (tmp_path / ".venv/bin/other").exists()
 
 
 def test_every_dependency_is_pinned_within_its_range():
