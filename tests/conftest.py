@@ -13,6 +13,7 @@ import platformdirs
 import psutil
 import pytest
 
+from lab.kubernetes import download
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
 from tests.helpers import reaper
@@ -30,6 +31,9 @@ WORKER_BYTES = 2 << 30
 
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
+
+# A failed download is retried twice, without a pause.
+download.RETRY_DELAYS_S = (0, 0)
 
 # Results must not depend on machine load. `--hypothesis-profile=default` searches with fresh examples instead.
 hypothesis.settings.register_profile(
@@ -141,6 +145,12 @@ def ignore_starvation(request, monkeypatch):
     """Do for a test on a real node what tests/helpers/patient_lab.py does for a subprocess."""
     if request.node.get_closest_marker("node") and not request.node.get_closest_marker("e2e"):
         monkeypatch.setattr(starvation, "LEAST_WAIT_S", math.inf)
+
+
+@pytest.fixture(autouse=True)
+def forget_release_servers():
+    """A test's server may get the port of one that an earlier test could not reach."""
+    download.FIRST_CONTACTS.clear()
 
 
 @pytest.fixture(scope="module")

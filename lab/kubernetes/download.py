@@ -1,42 +1,114 @@
-"""Downloads release files, retries transient errors and verifies published checksums."""
+"""Downloads release files, retries transient errors and verifies published checksums.
+
+A failed connection may be a passing fault, or the machine may have no internet access. So a server first has to answer
+once, within ``FIRST_ANSWER_S``. If it does, its downloads get all retries. If not, this command does not ask it again.
+"""
 
 from __future__ import annotations
 
+import math
 import re
+import ssl
 import time
 from collections.abc import Callable
+from concurrent.futures import Future, wait
+from functools import partial
 from pathlib import Path
+from threading import Thread
+from typing import TypeVar
+from urllib.parse import urlsplit
 
 import requests
-from urllib3.exceptions import MaxRetryError
 
 from lab.core.model import NodeError, ProviderRefusal
+from lab.nodes import https
 from lab.nodes.host import compute_sha256
 
-RETRY_DELAYS_S = (1.0, 3.0, 9.0)
+T = TypeVar("T")
+
+RETRY_DELAYS_S: tuple[float, ...] = (0.5, 1.0, 2.0, 3.0, 9.0)
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
+CONNECT_S = 10.0
+READ_S = 60.0
+FIRST_ANSWER_S = 7.0
+"""The official releases are on two servers, so a machine without internet access loses twice this time."""
+FIRST_CONNECT_S = 3.0
+"""Leaves time for a second connection if the first one hangs."""
+
+FIRST_CONTACTS: dict[str, str | None] = {}
+"""For each server that this command has contacted, why it did not answer; None if it did."""
 
 
 class ChecksumError(ProviderRefusal):
     """A file differs from its published checksum. The run stops, because another source would hide the problem."""
 
 
-def download_verified(url: str, checksums_url: str, target: Path, progress: Callable[[str], None]) -> None:
-    """Download a file. ``checksums_url`` has either its SHA-256 alone or the output of sha256sum."""
-    name = url.rpartition("/")[2]
-    _download(checksums_url, target, progress)
-    expected = _find_checksum(target.read_text("latin-1"), name)
-    if expected is None:
-        raise NodeError(f"{checksums_url} has no checksum for {name}")
-    progress(f"downloading {url}")
-    _download(url, target, progress)
-    actual = compute_sha256(target)
-    if actual != expected:
-        target.unlink()
-        raise ChecksumError(
-            f"wrong checksum: {url} has SHA-256 {actual}, but {checksums_url} lists {expected}. "
-            "The file was deleted; check your mirror or proxy, then try again"
-        )
+class DownloadError(NodeError):
+    """A request has failed. ``status`` is that of the response, or None if there was no complete one."""
+
+    def __init__(self, text: str, status: int | None = None) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class Downloader:
+    """A client for release servers. Its methods raise DownloadError if a request fails."""
+
+    def __init__(self, progress: Callable[[str], None] = lambda _: None) -> None:
+        self._progress = progress
+        # As an attribute, it also reaches a child process that is spawned instead of forked.
+        self._first_contacts = FIRST_CONTACTS
+
+    def require_server(self, url: str) -> None:
+        """Raise unless the server of a URL has answered, with any status. Only the first call for it sends requests."""
+        server = urlsplit(url).netloc
+        if server not in self._first_contacts:
+            self._first_contacts[server] = _make_first_contact(url)
+        if reason := self._first_contacts[server]:
+            raise DownloadError(f"{url} cannot be reached: {reason}")
+
+    def require_file(self, url: str) -> None:
+        """Raise unless a file is published."""
+        self._retry(url, partial(_request, "HEAD", url))
+
+    def fetch_text(self, url: str) -> str:
+        """Return the content of a small file."""
+        return self._retry(url, partial(_request, "GET", url)).decode("latin-1")
+
+    def fetch_verified(self, url: str, checksums_url: str, target: Path) -> None:
+        """Download a file, unless ``target`` already has its checksum.
+
+        ``checksums_url`` has either the SHA-256 alone or the output of sha256sum.
+        """
+        name = url.rpartition("/")[2]
+        expected = _find_checksum(self.fetch_text(checksums_url), name)
+        if expected is None:
+            raise DownloadError(f"{checksums_url} has no checksum for {name}")
+        if target.exists() and compute_sha256(target) == expected:
+            return
+        self._progress(f"downloading {url}")
+        self._retry(url, partial(_save, url, target))
+        actual = compute_sha256(target)
+        if actual != expected:
+            target.unlink()
+            raise ChecksumError(
+                f"wrong checksum: {url} has SHA-256 {actual}, but {checksums_url} lists {expected}. "
+                "The file was deleted; check your mirror or proxy, then try again"
+            )
+
+    def _retry(self, url: str, request: Callable[[], T]) -> T:
+        self.require_server(url)
+        delays_s = iter(RETRY_DELAYS_S)
+        while True:
+            try:
+                return request()
+            except requests.RequestException as error:
+                failure = _convert_error(url, error)
+                delay_s = next(delays_s, None)
+                if delay_s is None or not _is_transient(error):
+                    raise failure from error
+            self._progress(f"{failure}; retrying in {delay_s:g} s")
+            time.sleep(delay_s)
 
 
 def _find_checksum(checksums: str, name: str) -> str | None:
@@ -45,28 +117,60 @@ def _find_checksum(checksums: str, name: str) -> str | None:
     return match[1] if match else None
 
 
-def _download(url: str, target: Path, progress: Callable[[str], None]) -> None:
-    for delay_s in (*RETRY_DELAYS_S, None):
-        try:
-            with requests.get(url, stream=True, timeout=(10, 60)) as response, target.open("wb") as file:
-                response.raise_for_status()
-                file.writelines(response.iter_content(1 << 20))
-        except requests.RequestException as error:
-            reason, is_transient = _classify(error)
-            if delay_s is None or not is_transient:
-                raise NodeError(f"{url} {reason}") from error
-            progress(f"{url} {reason}; retrying in {delay_s:g} s")
-            time.sleep(delay_s)
-        else:
-            return
+def _request(method: str, url: str) -> bytes:
+    with https.open_session() as session:
+        response = session.request(method, url, timeout=(CONNECT_S, READ_S))
+    response.raise_for_status()
+    return response.content
 
 
-def _classify(error: requests.RequestException) -> tuple[str, bool]:
-    """Return the reason for a failure, and whether a retry may help."""
-    if error.response is not None:
+def _save(url: str, target: Path) -> None:
+    with https.open_session() as session, session.get(url, stream=True, timeout=(CONNECT_S, READ_S)) as response:
+        response.raise_for_status()
+        with target.open("wb") as file:
+            file.writelines(response.iter_content(1 << 20))
+
+
+def _make_first_contact(url: str) -> str | None:
+    """Return why a server has not answered within FIRST_ANSWER_S, or None if it has."""
+    deadline = time.monotonic() + FIRST_ANSWER_S
+    delays_s = iter(RETRY_DELAYS_S)
+    while True:
+        # The timeouts of requests do not cover the lookup of a name, and start again for each of its addresses.
+        outcome: Future[Exception | None] = Future()
+        Thread(target=_send_probe, args=(url, outcome), daemon=True).start()
+        if not wait([outcome], deadline - time.monotonic()).done:
+            return f"no answer within {FIRST_ANSWER_S:g} s"
+        error = outcome.result()
+        if error is None:
+            return None
+        delay_s = next(delays_s, math.inf)
+        if time.monotonic() + delay_s >= deadline or not _is_transient(error):
+            return https.explain_failure(error)
+        time.sleep(delay_s)
+
+
+def _send_probe(url: str, outcome: Future[Exception | None]) -> None:
+    try:
+        with https.open_session() as session:
+            session.head(url, timeout=(FIRST_CONNECT_S, FIRST_ANSWER_S), allow_redirects=False)
+    except Exception as error:
+        outcome.set_result(error)
+    else:
+        outcome.set_result(None)
+
+
+def _convert_error(url: str, error: requests.RequestException) -> DownloadError:
+    if isinstance(error, requests.HTTPError) and error.response is not None:
         status = error.response.status_code
-        return f"returned {status}", status in TRANSIENT_STATUSES
-    # No connection was established: the URL is invalid, or the network blocks the server.
-    if isinstance(error, ValueError) or any(isinstance(cause, MaxRetryError) for cause in error.args):
-        return f"cannot be reached ({type(error).__name__})", False
-    return f"was interrupted ({type(error).__name__})", True
+        return DownloadError(f"{url} returned {status}", status)
+    return DownloadError(f"{url} failed: {https.explain_failure(error)}")
+
+
+def _is_transient(error: Exception) -> bool:
+    """Whether a retry may help. It does not with an invalid URL or an untrusted certificate."""
+    if isinstance(error, requests.HTTPError) and error.response is not None:
+        return error.response.status_code in TRANSIENT_STATUSES
+    if isinstance(https.find_cause(error), ssl.SSLCertVerificationError):
+        return False
+    return isinstance(error, requests.RequestException) and not isinstance(error, ValueError)

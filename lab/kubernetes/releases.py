@@ -16,9 +16,9 @@ import tomllib
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 
-import requests
 from filelock import FileLock
 
 from lab import kubernetes
@@ -27,7 +27,7 @@ from lab.core.files import write_atomically
 from lab.core.model import VERSION_PATTERN, NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE
 from lab.kubernetes import build
-from lab.kubernetes.download import ChecksumError, download_verified
+from lab.kubernetes.download import ChecksumError, Downloader, DownloadError
 from lab.nodes import integrity
 from lab.nodes.artifacts import verify
 from lab.nodes.host import compute_sha256
@@ -195,15 +195,14 @@ def fetch_newest_patch(minor: str) -> str:
     url = f"{KUBERNETES.mirror}/stable-{minor.removeprefix('v')}.txt"
     known = f"known releases: {', '.join(KNOWN['upstream'])}"
     try:
-        response = requests.get(url, timeout=(10, 60))
-    except requests.RequestException as error:
-        reason = f"{url} cannot be reached ({type(error).__name__})"
-        raise UsageError(f"cannot resolve {minor}: {reason}; specify a full version; {known}") from error
-    version = response.text.strip()
-    if response.ok and RELEASE.fullmatch(version) and version.startswith(f"{minor}."):
+        version = Downloader().fetch_text(url).strip()
+    except DownloadError as error:
+        if error.status == HTTPStatus.NOT_FOUND:
+            raise UsageError(f"there is no release of {minor} yet: {error}; {known}") from error
+        raise UsageError(f"cannot resolve {minor}: {error}; specify a full version; {known}") from error
+    if RELEASE.fullmatch(version) and version.startswith(f"{minor}."):
         return version
-    result = repr(version[:40]) if response.ok else response.status_code
-    raise UsageError(f"there is no release of {minor} yet: {url} returned {result}; {known}")
+    raise UsageError(f"there is no release of {minor} yet: {url} returned {version[:40]!r}; {known}")
 
 
 class Releases:
@@ -213,6 +212,7 @@ class Releases:
         self._cache = cache.absolute()
         self._artifacts = artifacts
         self._progress = progress
+        self._downloader = Downloader(progress)
 
     def version(self, text: str, distro: str = "upstream") -> str:
         """Resolve a version, or register a custom build if ``text`` is a path."""
@@ -279,18 +279,27 @@ class Releases:
         return actual
 
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
-        """Return the description and CPU seconds of the build that :meth:`get` would run, if any."""
-        if not product.build_cpu_s:
-            return None
+        """Return the description and CPU seconds of the build that :meth:`get` would run, if any.
+
+        A run calls this before it starts the processes of its cells. It contacts the server even for a product that
+        has no build, so that those processes inherit the outcome and do not each wait for an unreachable server.
+        """
+        if product is ETCD:
+            version = self._select_etcd(version)
         entry = self._locate_entry(product, version)
         if (entry / "origin.json").exists():
             return None
         if self._find_artifact(product, version):
             return None
+        checksums_url = product.locate(product.hashes or "bin/linux/amd64/kubelet.sha256", version)
+        with suppress(DownloadError):
+            self._downloader.require_server(checksums_url)
+        if not product.build_cpu_s:
+            return None
         url = product.locate(product.file or "bin/linux/amd64/kubelet", version)
-        with suppress(requests.RequestException):
-            if requests.head(url, timeout=5, allow_redirects=True).ok:
-                return None
+        with suppress(DownloadError):
+            self._downloader.require_file(url)
+            return None
         title = "Kubernetes" if product is KUBERNETES else product.name
         return f"{title} {version} from its Go modules", product.build_cpu_s
 
@@ -316,6 +325,10 @@ class Releases:
         name = product.name if product.arch == "amd64" else f"{product.name}-{product.arch}"
         return self._cache / "programs" / f"{name}-{version}"
 
+    def _locate_downloads(self, entry: Path) -> Path:
+        """Return the folder that keeps the downloaded files of an entry until the entry is complete."""
+        return entry.with_name(f".{entry.name}.download")
+
     def _populate(self, entry: Path, product: Product, version: str) -> None:
         if entry.is_symlink():
             entry.unlink()
@@ -335,6 +348,7 @@ class Releases:
                 if disks.is_out_of_space(error):
                     # No other source would fit either.
                     shutil.rmtree(entry, ignore_errors=True)
+                    shutil.rmtree(self._locate_downloads(entry), ignore_errors=True)
                     raise
                 reasons.append(f"  {origin}: {error}")
                 is_expected = origin == "artifacts" and self._artifacts is None
@@ -342,6 +356,7 @@ class Releases:
                     self._progress(f"warning: {product.name} {version}: {origin}: {error}; trying the next source")
                 continue
             _complete_entry(entry, origin)
+            shutil.rmtree(self._locate_downloads(entry), ignore_errors=True)
             return
         summary = _explain_unavailable(product, version)
         raise NodeError("\n".join([summary, *reasons]))
@@ -368,20 +383,25 @@ class Releases:
 
     def _fetch(self, entry: Path, product: Product, version: str) -> None:
         """Download the official release and verify its published SHA-256."""
+        downloads = self._locate_downloads(entry)
+        downloads.mkdir(parents=True, exist_ok=True)
         if not product.file:
             for name in KUBERNETES_COMPONENTS:
                 url = product.locate(f"bin/linux/amd64/{name}", version)
-                download_verified(url, f"{url}.sha256", entry / name, self._progress)
+                self._downloader.fetch_verified(url, f"{url}.sha256", downloads / name)
+            for name in KUBERNETES_COMPONENTS:
+                (downloads / name).rename(entry / name)
             return
         url = product.locate(product.file, version)
-        asset = entry / url.rpartition("/")[2]
-        download_verified(url, product.locate(product.hashes, version), asset, self._progress)
-        if product.member:
-            with tarfile.open(asset) as tar:
-                source = tar.extractfile(_fill(product.member, version))
-                assert source is not None
-                (entry / product.binary).write_bytes(source.read())
-            asset.unlink()
+        asset = downloads / url.rpartition("/")[2]
+        self._downloader.fetch_verified(url, product.locate(product.hashes, version), asset)
+        if not product.member:
+            asset.rename(entry / asset.name)
+            return
+        with tarfile.open(asset) as tar:
+            source = tar.extractfile(_fill(product.member, version))
+            assert source is not None
+            (entry / product.binary).write_bytes(source.read())
 
     def _compile(self, entry: Path, product: Product, version: str) -> None:
         builder = _list_builders()[product.name]

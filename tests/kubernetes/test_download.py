@@ -6,10 +6,11 @@ import hashlib
 import shutil
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest.mock import Mock
 
 import pytest
 
-from lab.core.model import UsageError
+from lab.core.model import NodeError, UsageError
 from lab.kubernetes import build, download
 from lab.kubernetes.releases import ETCD, KUBERNETES, Releases
 
@@ -37,7 +38,6 @@ def faults(monkeypatch):
     def write_binary(_version, target, *_):
         target.write_text("#!/bin/sh\necho 'etcd Version: 3.5.30'\n")
 
-    monkeypatch.setattr(download, "RETRY_DELAYS_S", (0, 0))
     monkeypatch.setattr(build, "build_kubernetes", write_binary)
     monkeypatch.setattr(build, "extract_etcd", write_binary)
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
@@ -75,6 +75,21 @@ def test_a_fallback_prints_its_reason(tmp_path, faults, capsys, responses, reaso
     faults["kubelet.sha256"] = list(responses)
     assert get(tmp_path).origin == "build"
     assert f"kubelet.sha256 {reason}; trying the next source" in capsys.readouterr().out
+
+
+def test_complete_files_are_kept_until_the_release_is_complete(tmp_path, faults, monkeypatch, capsys):
+    monkeypatch.setattr(build, "build_kubernetes", Mock(side_effect=NodeError("no go")))
+    faults["kubelet"] = ["truncate"] * 3
+    with pytest.raises(NodeError, match="kubelet failed: IncompleteRead"):
+        get(tmp_path)
+    next(tmp_path.rglob("kubectl")).write_text("damaged since")
+    capsys.readouterr()
+
+    binaries = get(tmp_path)
+
+    assert [line.rpartition("/")[2] for line in capsys.readouterr().out.splitlines()] == ["kubectl", "kubelet"]
+    assert {binaries[name].read_bytes() for name in binaries.sha256} == {BINARY}
+    assert [path for path in binaries.folder.parent.iterdir() if path.is_dir()] == [binaries.folder]
 
 
 def test_a_damaged_artifact_is_reported(tmp_path, capsys):

@@ -12,10 +12,10 @@ from urllib.parse import urlsplit
 import digitalocean
 import requests
 from digitalocean.baseapi import DELETE, GET, POST
-from requests.adapters import HTTPAdapter
 from urllib3.util import Retry
 
 from lab.core.model import JSON, NodeError, UsageError
+from lab.nodes import https
 
 ENDPOINT_VARIABLES = ("LAB_DIGITALOCEAN_API", "DIGITALOCEAN_END_POINT")
 """Environment variables that override the API endpoint, in order of precedence."""
@@ -82,7 +82,7 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
             raise_on_status=False,
         )
         for scheme in ("https://", "http://"):
-            self._session.mount(scheme, HTTPAdapter(max_retries=retry))
+            self._session.mount(scheme, https.SystemTrustAdapter(max_retries=retry))
 
     def _authorize(self, request: requests.PreparedRequest) -> requests.PreparedRequest:
         request.headers["Authorization"] = f"Bearer {self.token}"
@@ -128,8 +128,8 @@ class Client:
     def _call(self, method: str, path: str, params: JSON | None = None) -> JSON:
         try:
             data = self._manager.get_data(path, type=method, params=params)
-        except requests.RequestException as error:
-            raise NodeError(f"{_describe(method, path)}: request failed: {type(error).__name__}: {error}") from error
+        except OSError as error:
+            raise NodeError(f"{_describe(method, path)}: request failed: {https.explain_failure(error)}") from error
         except (digitalocean.Error, AttributeError) as error:
             # The library raises AttributeError for JSON that is not an object.
             raise _build_response_error(method, path, "a JSON object") from error

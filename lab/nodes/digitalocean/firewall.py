@@ -31,20 +31,21 @@ def resolve_allowed_range(allow_from: str | None) -> str:
 
 
 def _detect_public_ip() -> str:
-    import requests
+    from lab.nodes import https
 
     services = list(PUBLIC_IP_SERVICES)
     if preferred := os.environ.get("LAB_PUBLIC_ADDRESS_URL"):
         services.insert(0, preferred)
-    with requests.Session() as session:
+    with https.open_session() as session:
         # Bypass proxies, as SSH does.
         session.trust_env = False
+        session.verify = os.environ.get("REQUESTS_CA_BUNDLE") or True
         for service in services:
             try:
                 response = session.get(service, timeout=PUBLIC_IP_S)
                 response.raise_for_status()
                 return str(ipaddress.IPv4Address(response.text.strip()))
-            except (requests.RequestException, ValueError):
+            except (OSError, ValueError):
                 continue
     raise NodeError("cannot detect this machine's public IP address; set it with --allow-from ADDRESS")
 
