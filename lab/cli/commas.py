@@ -1,4 +1,4 @@
-"""Recognize a list that was typed with spaces, whose second item would pass for a folder or a file."""
+"""Recognize a list that was typed with spaces, and two arguments that were typed as a list."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from collections.abc import Collection, Sequence
 _VERSION = re.compile(r"v?\d+\.\d+(\.\d+)?([-+][\w.+-]+)?")
 
 
-def _is_version(text: str) -> bool:
+def is_version(text: str) -> bool:
+    """Return whether a text has the form of a version, such as ``1.37`` or ``v1.37.1+k3s1``."""
     return _VERSION.fullmatch(text) is not None
 
 
@@ -19,7 +20,7 @@ def _is_stage(text: str) -> bool:
     return text in by_name
 
 
-_LISTS = {"--versions": _is_version, "--path": _is_version, "--stages": _is_stage, "--stage": _is_stage}
+_LISTS = {"--versions": is_version, "--path": is_version, "--stages": _is_stage, "--stage": _is_stage}
 """The options that take a list, and the test for an item."""
 
 
@@ -54,3 +55,23 @@ def _continues_list(argument: str, option: str) -> bool:
     if not argument or argument.startswith("-") or os.path.lexists(argument):
         return False
     return all(_LISTS[option](item) for item in argument.split(",") if item)
+
+
+def split_versions(arguments: Sequence[str]) -> list[str]:
+    """Return the arguments of `lab diff`, with the two versions apart if they were typed as for `lab run`.
+
+    >>> split_versions(["--versions", "1.36,1.37", "--json"])
+    ['1.36', '1.37', '--json']
+    """
+    split: list[str] = []
+    for argument in join_lists(arguments, ["--versions"]):
+        value = argument.removeprefix("--versions=")
+        if "," not in value or not _continues_list(value, "--versions"):
+            split.append(argument)
+            continue
+        if split[-1:] == ["--versions"]:
+            split.pop()
+        versions = [version for version in value.split(",") if version]
+        # Of a longer list, the last step is the likeliest question.
+        split += versions[-2:]
+    return split

@@ -44,7 +44,7 @@ COMMANDS = {
     },
     "Read results": {
         "summary": ("results:summary", "Write results/summary.md and print the conclusion."),
-        "diff": ("results:diff", "Compare two versions, two sets of results, or published numbers."),
+        "diff": ("diff:diff", "Compare two versions, two sets of results, or published numbers."),
         "export": ("results:export", "Write every measured value to a CSV file."),
         "judge": ("results:judge", "Judge all stored results against the current claims."),
     },

@@ -1,23 +1,19 @@
-"""Subcommands that read stored results: `lab summary`, `diff`, `export` and `judge`."""
+"""Subcommands that read stored results: `lab summary`, `export` and `judge`."""
 
 from __future__ import annotations
 
-import functools
-import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from lab.cli import legacy
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
 from lab.terminal import console
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
     from lab.report.analysis import Analysis
     from lab.report.selection import Selection
     from lab.results.reading import Reading
@@ -69,7 +65,7 @@ def summary(
     if check:
         return _check_summary(store, analyses, selection)
     if not analyses:
-        advice = _mention_quick(store) or "run `lab run` first"
+        advice = mention_quick(store) or "run `lab run` first"
         raise UsageError(f"{store.root} has no valid results; {advice}")
     # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
@@ -86,7 +82,7 @@ def summary(
     write_reports(reader.experiment, store, analyses, selection)
     if as_json:
         console.show_json(serialize_verdicts(selection.attempts))
-        _mention_set_aside(selection)
+        mention_set_aside(selection)
     else:
         _show_conclusion(analyses, selection, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
@@ -105,7 +101,8 @@ def _check_summary(store: Store, analyses: Sequence[Analysis], selection: Select
     return EXIT_OK if answer.is_current else EXIT_FALSIFIED
 
 
-def _mention_set_aside(selection: Selection) -> None:
+def mention_set_aside(selection: Selection) -> None:
+    """Say which attempts of the reference are left out, if any are."""
     if set_aside := selection.describe_set_aside():
         console.note(set_aside)
 
@@ -145,73 +142,11 @@ def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
     return objects
 
 
-def _mention_quick(store: Store) -> str:
+def mention_quick(store: Store) -> str:
+    """Return why the attempts of quick runs are not shown, if there are any."""
     if not store.attempts(quick=True):
         return ""
     return f"quick runs, whose output is in {store.root / '_smoke'}, do not count: repeat the run without --quick"
-
-
-def diff(
-    a: Annotated[
-        str,
-        typer.Argument(
-            help="A version (1.36 or 1.37:GATE=false), a results folder, or a TOML file of published numbers."
-        ),
-    ],
-    b: Annotated[str, typer.Argument(help="The version, folder or file to compare with.")],
-    folder: FolderOption = None,
-    results: ResultsOption = None,
-    output: Annotated[
-        Literal["markdown", "json", "html"] | None,
-        typer.Option("--output", "-o", metavar="FORMAT", help="markdown, json or html."),
-    ] = None,
-    as_json: console.JsonOption = False,
-) -> None:
-    """Compare two versions, two sets of results, or results and published numbers."""
-    from rich.markdown import Markdown
-
-    from lab.cli.reader import open_results
-    from lab.report import diff as comparison
-    from lab.report import page
-    from lab.report.side_names import load_sides
-    from lab.results.store import Store
-
-    reader, store = open_results(folder, results)
-    experiment = reader.experiment
-
-    @functools.cache
-    def read(root: Path) -> Sequence[Analysis]:
-        analyses, selection = reader.read_analyses(Store(root))
-        _mention_set_aside(selection)
-        return analyses
-
-    published = _locate_published(store, experiment)
-    names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
-    try:
-        sides = load_sides(names, store.root, read)
-        differences = comparison.compare(sides[0], sides[1], experiment)
-    except UsageError as error:
-        reasons = [text for text in (str(error), _mention_quick(store)) if text]
-        raise UsageError("; ".join(reasons)) from error
-    if as_json or output == "json":
-        console.show_json(differences.as_json())
-        return
-    text = comparison.render(differences, experiment.labels)
-    if output is None:
-        console.output().print(Markdown(text))
-    elif output == "html":
-        sys.stdout.write(page.render_markdown(differences.summarize(), text))
-    else:
-        sys.stdout.write(text)
-
-
-def _locate_published(store: Store, experiment: Experiment) -> Path:
-    """Published numbers ship with the experiment, even if --results points elsewhere."""
-    in_results = store.root / "published.toml"
-    shipped = experiment.folder / "results" / "published.toml"
-    if not in_results.exists() and shipped.exists():
-        return shipped
-    return in_results
 
 
 def export(
@@ -229,7 +164,7 @@ def export(
     frame = table.build_frame(selection, by_name)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
-    _mention_set_aside(selection)
+    mention_set_aside(selection)
 
 
 def judge(

@@ -20,7 +20,7 @@ def list_named_cells(name: str, cells: Iterable[Cell]) -> list[Cell]:
 
     A name is a value of ``--versions`` or ``--gate-leg``, or the label or folder name of a cell. For example,
     ``1.36`` gives ``v1.36.5+k3s1``, which is pinned, and then ``v1.36.8+k3s1``. ``1.36.5`` gives ``v1.36.5+k3s1``,
-    and then ``v1.36.5+k3s2``.
+    and then ``v1.36.5+k3s2``. The upstream release comes before that of k3s, which has a name of its own.
     """
     known = list(dict.fromkeys(cells))
     if exact := [cell for cell in known if cell.name == name]:
@@ -31,6 +31,7 @@ def list_named_cells(name: str, cells: Iterable[Cell]) -> list[Cell]:
     wanted = Cell(distro="", version="v" + version.removeprefix("v"), gates=gates)
     candidates = [cell for cell in known if cell.gates == wanted.gates]
     measured = [cell for cell in candidates if cell.version == complete_version(version, cell.distro)]
+    measured.sort(key=lambda cell: cell.distro != "upstream")
     related = [cell for cell in candidates if cell not in measured and _is_short_for(wanted.version, cell)]
     related.sort(key=lambda cell: Version.parse(cell.version), reverse=True)
     named = measured + related

@@ -1,33 +1,30 @@
 """Compare two sets of results for `lab diff`.
 
-Each side is a set of stored attempts or a TOML file of published values, like ``results/published.toml``. Cells are
-matched exactly, or else by minor version and feature gates. Two single cells are always compared with each other.
+Each side is a set of stored attempts or a TOML file of published values, like ``results/published.toml``.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import product
 from statistics import median
 from typing import NamedTuple
 
 from lab.core.formatting import count
 from lab.core.markdown import bullets, escape, protect, table
-from lab.core.model import JSON, Cell, UsageError
+from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.report.analysis import format_value
+from lab.report.cell_pairs import Pair, drop_shared, label_pairs, list_shared, pair_cells
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
 from lab.report.versions import REFERENCE
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
+from lab.results.reading import Reading
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
-
-Pair = tuple[CellResults, CellResults]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,6 +98,9 @@ class Diff:
     effects: Sequence[EffectPair]
     rows: Sequence[Quantity]
     contrast: Contrast
+    shared: Sequence[Reading] = ()
+    """The attempts that are on both sides. They are left out, unless there are no others."""
+    is_with_itself: bool = False
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -108,6 +108,8 @@ class Diff:
 
     def summarize(self) -> str:
         """Summarise the changes in one sentence. Beside the user's own values, those of the reference do not count."""
+        if self.is_with_itself:
+            return f"From {self.a.title} to {self.b.title}: both names select the same results, so nothing is compared"
         own = self._drop_fillers()
         missing = own.count("missing")
         total = sum(len(row.versions) for row in own.rows) - missing
@@ -137,11 +139,19 @@ class Diff:
     def list_origins(self) -> list[str]:
         """Return sentences that say who measured each side, when and where."""
         if self.a.origins == self.b.origins:
-            return [f"{origin}." for origin in self.a.origins]
+            return [*(f"{origin}." for origin in self.a.origins), *self._describe_shared()]
         sentences = []
         for side in (self.a, self.b):
             sentences += [f"{side.name}: {origin}." for origin in side.origins]
-        return sentences
+        return [*sentences, *self._describe_shared()]
+
+    def _describe_shared(self) -> list[str]:
+        if self.is_with_itself or not self.shared:
+            return []
+        versions = ", ".join(dict.fromkeys(attempt.cell.label for attempt in self.shared))
+        return [
+            f"Not compared, because both sides have the same one: {count(len(self.shared), 'attempt')} of {versions}."
+        ]
 
     def as_json(self) -> JSON:
         """Return the JSON representation, including all data points."""
@@ -166,16 +176,21 @@ def _is_filler(value: tuple[bool, bool], whole: tuple[bool, bool]) -> bool:
 
 def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
     """Compare the quantities of both sides. Raise UsageError if no cells match."""
-    pairs = _pair_cells(a.cells, b.cells)
+    pairs = pair_cells(a.cells, b.cells)
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
-    labels = _label_pairs(pairs)
+    shared = list_shared(pairs)
+    distinct = drop_shared(pairs)
+    pairs = distinct or pairs
+    labels = label_pairs(pairs)
     return Diff(
         a=a,
         b=b,
         effects=_pair_effects(pairs, labels),
         rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
         contrast=_contrast_sides(a, b, pairs, experiment),
+        shared=shared,
+        is_with_itself=not distinct,
     )
 
 
@@ -253,39 +268,6 @@ def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair]) -> Contras
     return combine(contrasts)
 
 
-def _pair_cells(a: Sequence[CellResults], b: Sequence[CellResults]) -> list[Pair]:
-    """Pair the cells that both sides have, and every other cell with those of its minor version and gates."""
-    if len(a) == len(b) == 1:
-        return [(a[0], b[0])]
-    shared = {left.cell.name for left in a} & {right.cell.name for right in b}
-    pairs = []
-    for left, right in product(a, b):
-        names = {left.cell.name, right.cell.name}
-        have_own_partners = len(names) > 1 and names <= shared
-        if _get_match_key(left.cell) == _get_match_key(right.cell) and not have_own_partners:
-            pairs.append((left, right))
-    return pairs
-
-
-def _label_pairs(pairs: Sequence[Pair]) -> list[str]:
-    """Name what the cells of each pair have in common: the minor version, or the releases if that is ambiguous."""
-    counts = Counter(_get_match_key(left.cell) for left, _ in pairs)
-    labels = []
-    for left, right in pairs:
-        match_key = _get_match_key(left.cell)
-        if counts[match_key] > 1:
-            releases = dict.fromkeys([left.cell.version, right.cell.version])
-            label = " / ".join(releases)
-        elif left.cell.minor == right.cell.minor:
-            label = f"1.{left.cell.minor}"
-        else:
-            label = ""
-        if match_key == _get_match_key(right.cell):
-            label = " ".join([label, *left.cell.changes])
-        labels.append(label)
-    return labels
-
-
 def _guess_rule(points: Sequence[Point]) -> Rule:
     """Return the rule for two published values, which declare none. Ranges and fractions are samples."""
     is_sampled = len(points) > 2 or any(number % 1 for number in _get_numbers(points))
@@ -304,10 +286,6 @@ def _drop_repeated(rows: Sequence[Quantity]) -> list[Quantity]:
         if not (is_incidental and replace(row, key=(owner, pod, quantity)) in present):
             kept.append(row)
     return kept
-
-
-def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
-    return cell.minor, cell.changes
 
 
 def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: str = "") -> str:

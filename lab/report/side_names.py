@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
@@ -11,8 +12,12 @@ from lab.core.model import Cell, UsageError
 from lab.core.version import Version
 from lab.kubernetes.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
+from lab.report.cell_pairs import drop_shared, pair_cells
 from lab.report.sides import Side, build_side, load_published
 from lab.results.choice import get_sort_key
+
+Option = tuple[Side, Mapping[str, str]]
+"""What a name can stand for, and its environment."""
 
 
 def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Side]:
@@ -23,21 +28,35 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
     For example, the user has measured 1.36 and 1.37 on local nodes, and later only 1.37 on a droplet. ``lab diff 1.36
     1.37`` then takes both sides from the local nodes, although the droplet is newer, and names the droplet's results as
     not shown.
+
+    A name can stand for several cells: ``v1.37.1`` is the user's ``v1.37.1+k3s1`` or the upstream release. Beside the
+    name ``v1.37.1+k3s1`` it is the latter, because no attempt is compared with itself while there is another choice.
     """
     options = [_list_options(name, results, read) for name in names]
-    for pair in product(*options):
+    pairs = list(product(*options))
+    if not _name_same_results(options):
+        pairs = [pair for pair in pairs if not _is_with_itself(*(side for side, _ in pair))] or pairs
+    for pair in pairs:
         is_own = not any(side.is_reference or side.is_published for side, _ in pair)
         is_alike = all(facts == pair[0][1] for _, facts in pair)
         stages = [side.stages for side, _ in pair]
         if is_own and is_alike and set.intersection(*stages):
             return [side for side, _ in pair]
-    return [side for (side, _), *_ in options]
+    return [side for side, _ in pairs[0]]
 
 
-def _list_options(
-    name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]
-) -> list[tuple[Side, Mapping[str, str]]]:
-    """Return what a name can stand for, with its environment, in the order of the summary."""
+def _name_same_results(options: Sequence[Sequence[Option]]) -> bool:
+    first, second = ([side.measurements for side, _ in of_name] for of_name in options)
+    return first == second
+
+
+def _is_with_itself(a: Side, b: Side) -> bool:
+    pairs = pair_cells(a.cells, b.cells)
+    return bool(pairs) and not drop_shared(pairs)
+
+
+def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Option]:
+    """Return what a name can stand for, in the order of the summary."""
     if name.endswith(".toml"):
         return [(load_published(Path(name)), {})]
     folder, selector = _split_folder(name)
@@ -59,16 +78,27 @@ def _list_options(
             side = build_side(title, related, cells)
             elsewhere = _describe_own_elsewhere(first, named or cells, analyses)
             if selector and side.is_reference:
-                elsewhere += _describe_own_with_other_gates(cells[0], analyses)
+                elsewhere += _describe_own_with_other_gates(cells[0], folder, analyses)
             options.append((replace(side, origins=[*side.origins, *elsewhere]), first.group.facts))
     if options:
         return options
-    labels = dict.fromkeys(cell.label for cell in _list_cells(analyses))
-    available = ", ".join(labels) or "none"
+    available = ", ".join(_offer_names(_list_cells(analyses), folder, analyses)) or "none"
     raise UsageError(
         f"{name}: no such results; available: {available}. Specify one of these, a folder of results, "
         "FOLDER:VERSION, or a TOML file with published numbers"
     )
+
+
+def _offer_names(cells: Sequence[Cell], folder: str, analyses: Sequence[Analysis]) -> list[str]:
+    """Return a name for each cell, to be typed in a shell, that stands for no other cell of its folder."""
+    stored = _list_cells(analyses)
+    names = []
+    for cell in dict.fromkeys(cells):
+        name = cell.leg if cell.gates else cell.version
+        if list_named_cells(name, stored) != [cell]:
+            name = cell.name
+        names.append(shlex.quote(f"{folder}:{name}" if folder else name))
+    return names
 
 
 def _split_folder(name: str) -> tuple[str, str]:
@@ -84,16 +114,14 @@ def _split_folder(name: str) -> tuple[str, str]:
     return before, last
 
 
-def _describe_own_with_other_gates(shown: Cell, analyses: Sequence[Analysis]) -> list[str]:
+def _describe_own_with_other_gates(shown: Cell, folder: str, analyses: Sequence[Analysis]) -> list[str]:
     """Name the user's results of the version that the reference stands in for."""
     own = _list_cells([analysis for analysis in analyses if not analysis.group.is_reference])
-    names = []
-    for cell in own:
-        if cell.gates != shown.gates and Version.parse(cell.version).plain == shown.version:
-            names.append(f"{cell.version}:{','.join(cell.changes)}" if cell.gates else cell.version)
-    if not names:
+    cells = [cell for cell in own if cell.gates != shown.gates and Version.parse(cell.version).plain == shown.version]
+    if not cells:
         return []
-    return [f"To see your results with other feature gates, specify {' or '.join(dict.fromkeys(names))}"]
+    names = _offer_names(cells, folder, analyses)
+    return [f"To see your results with other feature gates, specify {' or '.join(names)}"]
 
 
 def _describe_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequence[Analysis]) -> list[str]:

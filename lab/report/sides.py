@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -31,6 +31,7 @@ class EffectValue(NamedTuple):
 
     text: str
     good: bool | None
+    stage: str
     is_reference: bool = False
 
     def format(self) -> str:
@@ -55,6 +56,15 @@ class CellResults:
         """The stages whose values came with the lab."""
         return {stage for stage, attempt in self.attempts.items() if attempt.is_reference}
 
+    def drop_stages(self, stages: Set[str]) -> CellResults:
+        """Return the results of the other stages."""
+        return replace(
+            self,
+            points={key: points for key, points in self.points.items() if key[0] not in stages},
+            effects={label: effect for label, effect in self.effects.items() if effect.stage not in stages},
+            attempts={stage: attempt for stage, attempt in self.attempts.items() if stage not in stages},
+        )
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Side:
@@ -76,6 +86,11 @@ class Side:
     def stages(self) -> set[str]:
         """The stages of its attempts."""
         return {stage for cell in self.cells for stage in cell.attempts}
+
+    @property
+    def measurements(self) -> set[tuple[Cell, str, str]]:
+        """What identifies its attempts, in whichever folder they are."""
+        return {attempt.measurement for cell in self.cells for attempt in cell.attempts.values()}
 
     @property
     def title(self) -> str:
@@ -147,7 +162,7 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
             continue
         for row in analysis.effects([cell]):
             text, good = row.texts[0]
-            effects[row.label] = EffectValue(text, good, analysis.group.is_reference)
+            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference)
     return effects
 
 

@@ -1,6 +1,7 @@
 """Whatever `lab run` accepts as a version names the same results in the other commands."""
 
 import json
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -154,3 +155,56 @@ def test_a_release_of_k3s_is_refused_before_an_upstream_node_starts(lab, node, v
     measured = node.count_nodes()
     assert "names a release of k3s" in lab(*name_run(version), code=EXIT_USAGE)
     assert node.count_nodes() == measured
+
+
+@pytest.mark.parametrize("upstream", ["v1.37.1", "1.37.1", "1.37"])
+def test_a_release_of_k3s_is_not_compared_with_itself(lab, experiment, upstream):
+    store_with_gates(experiment.folder, "v1.37.1")
+
+    assert name_sides(lab, upstream, "v1.37.1+k3s1") == "From v1.37.1 (reference) to v1.37.1+k3s1"
+    assert name_sides(lab, "v1.37.1+k3s1", upstream) == "From v1.37.1+k3s1 to v1.37.1 (reference)"
+
+
+def test_the_users_upstream_result_is_not_compared_with_itself(lab, experiment):
+    store_with_gates(experiment.folder, "v1.37.1")
+    lab(*name_run("v1.37.1"))
+
+    assert name_sides(lab, "v1.37.1", "v1.37.1+k3s1") == "From v1.37.1 to v1.37.1+k3s1"
+    assert name_sides(lab, "upstream-v1.37.1", "v1.37.1") == "From v1.37.1 to v1.37.1+k3s1"
+
+
+def test_one_result_under_two_names_is_no_good_news(lab):
+    result = json.loads(lab("diff", "1.37", "v1.37.1", "--json"))["result"]
+    assert result.endswith("both names select the same results, so nothing is compared")
+
+
+def test_two_folders_do_not_compare_the_attempts_that_they_share(lab, experiment):
+    shutil.copytree(experiment.folder / "results", experiment.folder / "copy")
+    lab(*name_run("v1.37.1"))
+
+    answer = json.loads(lab("diff", "copy", "results", "--json"))
+
+    assert answer["values"]
+    assert not [row for row in answer["values"] if "v1.37.0" in row["cells"]]
+    assert "1 attempt of v1.37.0" in answer["origins"][-1]
+
+
+@pytest.mark.parametrize("folder", ["", "other:"])
+def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, folder):
+    store_with_gates(experiment.folder, "v1.37.1")
+    store_with_gates(experiment.folder, "v1.37.0", GATE, OTHER_GATE)
+    if folder:
+        (experiment.folder / "results").rename(experiment.folder / "other")
+
+    error = lab("diff", f"{folder}1.20", "1.37", code=EXIT_USAGE)
+
+    offered = error.partition("available: ")[2].partition(". Specify")[0].split(", ")
+    selected = [json.loads(lab("diff", name, name, "--json"))["a"] for name in offered]
+    assert sorted(selected) == ["v1.37.0", f"v1.37.0+k3s1 {OTHER_GATE} {GATE}", "v1.37.1", "v1.37.1+k3s1"]
+
+
+@pytest.mark.parametrize(
+    "typed", ["1.37.0,1.37.1", "1.37.0, 1.37.1", "--versions 1.37.0,1.37.1", "--versions=1.36,1.37.0,1.37.1"]
+)
+def test_a_list_of_versions_gets_the_command_of_a_diff(lab, typed):
+    assert lab("diff", *typed.split(), "--json", code=EXIT_USAGE).endswith(" diff 1.37.0 1.37.1 --json")

@@ -1,0 +1,84 @@
+"""`lab diff`: compare two sets of stored results."""
+
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
+
+from lab.cli import legacy
+from lab.cli.results import FolderOption, ResultsOption, mention_quick, mention_set_aside
+from lab.core.model import UsageError
+from lab.terminal import console
+
+if TYPE_CHECKING:
+    from lab.experiment import Experiment
+    from lab.report.analysis import Analysis
+    from lab.results.store import Store
+
+
+def diff(
+    a: Annotated[
+        str,
+        typer.Argument(
+            help="A version (1.36 or 1.37:GATE=false), a results folder, or a TOML file of published numbers."
+        ),
+    ],
+    b: Annotated[str, typer.Argument(help="The version, folder or file to compare with.")],
+    folder: FolderOption = None,
+    results: ResultsOption = None,
+    output: Annotated[
+        Literal["markdown", "json", "html"] | None,
+        typer.Option("--output", "-o", metavar="FORMAT", help="markdown, json or html."),
+    ] = None,
+    as_json: console.JsonOption = False,
+) -> None:
+    """Compare two versions, two sets of results, or results and published numbers."""
+    from rich.markdown import Markdown
+
+    from lab.cli.reader import open_results
+    from lab.report import diff as comparison
+    from lab.report import page
+    from lab.report.side_names import load_sides
+    from lab.results.store import Store
+
+    reader, store = open_results(folder, results)
+    experiment = reader.experiment
+
+    @functools.cache
+    def read(root: Path) -> Sequence[Analysis]:
+        analyses, selection = reader.read_analyses(Store(root))
+        mention_set_aside(selection)
+        return analyses
+
+    published = _locate_published(store, experiment)
+    names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
+    try:
+        sides = load_sides(names, store.root, read)
+        differences = comparison.compare(sides[0], sides[1], experiment)
+    except UsageError as error:
+        reasons = [text for text in (str(error), mention_quick(store)) if text]
+        raise UsageError("; ".join(reasons)) from error
+    if as_json or output == "json":
+        console.show_json(differences.as_json())
+        return
+    text = comparison.render(differences, experiment.labels)
+    if output is None:
+        console.output().print(Markdown(text))
+    elif output == "html":
+        sys.stdout.write(page.render_markdown(differences.summarize(), text))
+    else:
+        sys.stdout.write(text)
+
+
+def _locate_published(store: Store, experiment: Experiment) -> Path:
+    """Published numbers ship with the experiment, even if --results points elsewhere."""
+    in_results = store.root / "published.toml"
+    shipped = experiment.folder / "results" / "published.toml"
+    if not in_results.exists() and shipped.exists():
+        return shipped
+    return in_results
