@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Raw
-from lab.kubernetes.status import ContainerStatus, strip_runtime
+from lab.kubernetes.status import ContainerStatus, StateDetails, strip_runtime
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, parse_api_events
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
@@ -432,14 +432,16 @@ def _merge_exits(pods: Sequence[ListedPod], lines: Sequence[LogLine]) -> dict[st
 def _read_status_events(pod: ListedPod, readiness: Sequence[bool]) -> Iterator[Candidate]:
     event = partial(Event, pod=pod.name, uid=pod.uid)
     status = pod.status
-    starts = []
+    starts: list[float] = []
     for container in status.containers.values():
-        times = _list_start_times(container)
-        starts += times
-        counts = range(container.restarts, -1, -1)
-        for count, time in zip(counts, times, strict=False):
-            kind = Kind.RESTARTED if count else Kind.STARTED
-            yield count, event(kind=kind, time_s=time, container=container.name)
+        instances = _number_instances(container)
+        starts += filter(None, (parse_time(instance.started_at) for instance in instances.values()))
+        if 0 in instances and (time := parse_time(instances[0].started_at)):
+            # A static pod can get an earlier UID back in an upgrade, and then starts for the first time again.
+            yield time, event(kind=Kind.STARTED, time_s=time, container=container.name)
+        for count in range(1, container.restarts + 1):
+            time = _date_start(instances.get(count))
+            yield count, event(kind=Kind.RESTARTED, time_s=time, container=container.name)
     if status.message.startswith(messages.REJECTED):
         yield None, _build_rejection(pod, time_s=None)
     elif status.reason == "Evicted":
@@ -448,14 +450,18 @@ def _read_status_events(pod: ListedPod, readiness: Sequence[bool]) -> Iterator[C
     yield from _read_conditions(pod, readiness, first_start_s=min(starts, default=None))
 
 
-def _list_start_times(container: ContainerStatus) -> list[float]:
-    """Return when the current and the previous instance started, as far as that is known."""
-    times = []
-    for state in (container.state, container.last_state):
-        instance = state.running or state.terminated
-        if instance and (time := parse_time(instance.started_at)):
-            times.append(time)
-    return times
+def _number_instances(container: ContainerStatus) -> dict[int, StateDetails]:
+    """Return the current and the previous instance by their restart count. One that the kubelet lost has no times."""
+    instances = [state.running or state.terminated for state in (container.state, container.last_state)]
+    dated = [instance for instance in instances if instance and _date_start(instance)]
+    return dict(zip(range(container.restarts, -1, -1), dated, strict=False))
+
+
+def _date_start(instance: StateDetails | None) -> float | None:
+    """Return when an instance started, or when it failed to."""
+    if instance is None:
+        return None
+    return parse_time(instance.started_at) or parse_time(instance.finished_at)
 
 
 def _build_rejection(pod: ListedPod, time_s: float | None) -> Event:

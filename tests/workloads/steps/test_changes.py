@@ -61,11 +61,13 @@ def test_a_brief_readiness_counts_in_the_step_in_which_it_happened(files):
 
 
 def test_a_pod_without_probes_has_a_row_only_for_a_later_readiness():
-    folder = ROOT / "experiments/upgrade/results"
+    folder = ROOT / "experiments/upgrade-unfixed/results"
     rows = read_tables(STAGE, STAGE.parse(Store(folder).attempts(stage="steps")[0].raw()))
 
-    assert ("start", "no-block", "ready") not in rows
-    assert ("3 kubelet, new pods", "static-empty-block-node", "ready") in rows
+    assert ("start", "empty-block", "ready") not in rows
+    assert ("3 kubelet", "static-empty-block-node", "ready") in rows
+    # This readiness follows a first start, under a UID that the pod has had before.
+    assert ("4 kubelet, new pods", "static-empty-block-node", "ready") not in rows
 
 
 def test_changes_within_one_second_keep_their_number_and_order():
