@@ -22,7 +22,7 @@ AREAS = {
     "claims": (
         {
             f"lab.claims.{name}": ["*"]
-            for name in ("judge", "language", "expressions", "operands", "hidden", "history", "narrowing")
+            for name in ("judge", "language", "expressions", "operands", "hidden", "history", "ranges")
         },
         ["tests/claims"],
     ),

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from lab.claims import history, narrowing
+from lab.claims import history, ranges
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import QUICK_RUN, Attempt, Store
 
@@ -78,7 +78,7 @@ def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
 
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
-    later = narrowing.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
+    later = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
     names = [claim.id for claim in later]
     reasons = []
     if names:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields
 from operator import attrgetter
 from typing import Any
 
-from lab.claims import history, narrowing
+from lab.claims import history, ranges
 from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
@@ -94,7 +94,7 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     is_assumed = False
     if not attempt.quick:
         prior = find_prior_claims(attempt, claims)
-        newer = narrowing.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
+        newer = ranges.find_later(claims, attempt.stage, attempt.cell, prior.digests, attempt.extra)
         later = {claim.id for claim in newer}
         is_assumed = prior.assumed
     stage = by_name[attempt.stage]

@@ -1,10 +1,10 @@
-"""A claim keeps its stored verdicts if only its range was narrowed."""
+"""A claim keeps its stored verdicts on the versions that it already covered, if only its range has changed."""
 
 from dataclasses import replace
 
 import pytest
 
-from lab.claims import history, narrowing
+from lab.claims import history, ranges
 from lab.claims.language import parse_claims
 from lab.core.model import Environment, Stamp, Verdict
 from lab.results.importing import plan_import
@@ -55,34 +55,42 @@ def judge(attempt, folder, text):
         ("gate('A', True)", "gate('A', True) and gate('B', True, component='kubelet')"),
     ],
 )
-def test_only_a_narrowed_claim_keeps_its_verdict_without_git(tmp_path, earlier, narrower):
+def test_a_narrowed_or_widened_claim_keeps_its_verdict_without_git(tmp_path, earlier, narrower):
     attempt = measure(tmp_path, earlier)
     assert judge(attempt, tmp_path, write_claim(narrower)) is Verdict.HELD
     assert judge(attempt, tmp_path, write_claim(narrower, predict="len(pods) > 1")) is Verdict.UNKNOWN
 
-    of_narrower = measure(tmp_path, narrower, {narrowing.RANGES: [narrower]})
-    assert judge(of_narrower, tmp_path, write_claim(earlier)) is Verdict.UNKNOWN
+    of_narrower = measure(tmp_path, narrower, {ranges.RANGES: [narrower]})
+    assert judge(of_narrower, tmp_path, write_claim(earlier)) is Verdict.HELD
+    assert judge(of_narrower, tmp_path, write_claim(earlier, predict="len(pods) > 1")) is Verdict.UNKNOWN
 
 
-@pytest.mark.parametrize(("when", "is_counted"), [("35 <= minor <= 37", True), ("minor >= 34", False)])
-def test_an_imported_attempt_counts_for_a_narrowed_claim(tmp_path, when, is_counted):
+@pytest.mark.parametrize(
+    ("earlier", "is_counted"), [("minor >= 30", True), ("minor == 37", True), ("minor == 36", False)]
+)
+def test_an_imported_attempt_counts_if_the_claim_covered_its_version(tmp_path, earlier, is_counted):
+    when = "35 <= minor <= 37"
     file = history.ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=parse_claims(write_claim(when)), state="clean")
-    (offer,) = plan_import([measure(tmp_path, "minor >= 35")], [], file)
+    (offer,) = plan_import([measure(tmp_path, earlier)], [], file)
     assert offer.attempt.is_counted is is_counted
 
 
-def test_a_shifted_range_is_not_narrowed(tmp_path):
-    attempt = measure(tmp_path, "35 <= minor <= 37")
-    assert judge(attempt, tmp_path, write_claim("37 <= minor <= 38")) is Verdict.UNKNOWN
+@pytest.mark.parametrize(
+    ("earlier", "verdict"), [("35 <= minor <= 37", Verdict.HELD), ("minor <= 36", Verdict.UNKNOWN)]
+)
+def test_a_shifted_range_keeps_only_the_versions_that_it_covered(tmp_path, earlier, verdict):
+    """The attempt has the digest in both cases, as one whose digests were recovered from Git does."""
+    attempt = measure(tmp_path, earlier)
+    assert judge(attempt, tmp_path, write_claim("37 <= minor <= 38")) is verdict
 
 
 def test_an_attempt_knows_any_earlier_range_but_only_its_digest_counts(tmp_path):
     (tmp_path / "CLAIM.md").write_text(write_claim(UNUSUAL))
-    ranges = narrowing.list_ranges(history.read(tmp_path / "CLAIM.md"), "class")
-    attempt = measure(tmp_path, UNUSUAL, {narrowing.RANGES: ranges})
+    recorded = ranges.list_ranges(history.read(tmp_path / "CLAIM.md"), "class")
+    attempt = measure(tmp_path, UNUSUAL, {ranges.RANGES: recorded})
     assert judge(attempt, tmp_path, write_claim("minor == 37")) is Verdict.HELD
 
-    wider = replace(attempt, extra={narrowing.RANGES: ["True"]})
+    wider = replace(attempt, extra={ranges.RANGES: ["True"]})
     assert judge(wider, tmp_path, write_claim("minor >= 37")) is Verdict.UNKNOWN
 
 
