@@ -28,6 +28,8 @@ _HINTS = {
     "\n---": "put each claim in its own block, without ---",
     "\n\t": "indent with spaces, not tabs",
 }
+EFFECT = "{effect}"
+"""In a headline, the measured value of the claim's effect."""
 NOT_MEASURED = "not measured"
 NO_VALUE = "the raw output has no valid value for it"
 
@@ -45,7 +47,7 @@ class Effect:
 class Claim:
     """A claim that starts at ``line`` of CLAIM.md.
 
-    ``headline`` is shown if the claim is not falsified, with ``{versions}`` replaced by the supporting versions.
+    ``headline`` is shown for the versions that support it, as :mod:`lab.claims.headlines` decides.
     ``effect`` is shown for every version, regardless of ``when``.
     """
 
@@ -85,6 +87,8 @@ def parse_claims(
                     message = f"id {claim.id!r} is already used on line {first.line}; choose another"
                     raise _make_error(claim.line, message)
                 claims[claim.id] = claim
+                if EFFECT in (claim.headline or "") and claim.effect is None:
+                    warn(_locate(claim.line, f"the headline is not shown: it has {EFFECT}, so add an `effect`"))
         except UsageError as error:
             if code_block.kind == "standard":
                 errors.append(str(error))

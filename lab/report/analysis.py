@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import date
 from typing import NamedTuple
 
+from lab.claims.headlines import VERSIONS, fill_headline, is_supported
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
@@ -173,7 +174,7 @@ class Analysis:
         if not claim.headline:
             return ""
         failed = self._list_failed_cells(claim)
-        if failed and "{versions}" not in claim.headline:
+        if failed and VERSIONS not in claim.headline:
             return ""
         cells = self.list_supporting_cells(claim)
         if not cells:
@@ -185,7 +186,10 @@ class Analysis:
             versions += f" with {describe_gates_in_sentence(cells[0])}"
         elif changes:
             versions += f" with {', '.join(changes)}"
-        return claim.headline.replace("{versions}", versions)
+        attempts = [attempt for attempt in self.group.attempts if attempt.stage == claim.stage]
+        views = {attempt.cell: attempt.view for attempt in attempts}
+        effects = [evaluate_effect(claim, cell, views.get(cell)) for cell in cells]
+        return fill_headline(claim.headline, versions, (text for text, _ in effects))
 
     def list_supporting_cells(self, claim: Claim) -> list[Cell]:
         """Return the leading cells that a claim's headline is true of."""
@@ -195,9 +199,6 @@ class Analysis:
 
     def _list_failed_cells(self, claim: Claim) -> list[Cell]:
         """Return where any current results of the same owner do not support a claim's headline."""
-        supporting = {Verdict.HELD}
-        if article.has_effect_if_missed(claim):
-            supporting.add(Verdict.MISSED)
         attempts = list(self.group.attempts)
         for group in self.others:
             for table in group.comparisons.values():
@@ -206,7 +207,10 @@ class Analysis:
         cells = []
         for attempt in attempts:
             for judgement in attempt.judgements:
-                if judgement.claim == claim.id and judgement.verdict not in supporting:
+                if judgement.claim != claim.id:
+                    continue
+                effect, _ = evaluate_effect(claim, attempt.cell, attempt.view)
+                if not is_supported(claim, judgement.verdict, effect):
                     cells.append(attempt.cell)
         return cells
 

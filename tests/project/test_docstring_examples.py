@@ -4,12 +4,13 @@ import doctest
 
 import pytest
 
+from lab.claims import headlines
 from lab.cli import commas
 from lab.results.identity import compare
 from lab.stages.common import declarations
 
 
-@pytest.mark.parametrize("module", [commas, compare, declarations], ids=lambda module: module.__name__)
+@pytest.mark.parametrize("module", [commas, compare, declarations, headlines], ids=lambda module: module.__name__)
 def test_the_examples_are_true(module):
     failed, attempted = doctest.testmod(module)
     assert attempted

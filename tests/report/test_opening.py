@@ -5,13 +5,16 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
+from lab.claims.language import Effect, parse_claims
 from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import summary, terminal
 from lab.report.analysis import build_analyses, format_answer
 from lab.report.opening import format_opening
+from lab.report.result_line import describe_result
 from lab.report.selection import group_attempts
 from lab.results.reading import read_all
+from lab.results.store import Store
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
@@ -52,6 +55,11 @@ def test_it_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
     assert format_opening(find(readings, FIXED, FIX_OFF)) == FIX_OFF_OPENING
 
 
+def test_the_line_of_a_stage_names_the_gates_too(readings):
+    [reading] = [reading for reading in readings if reading.cell.label == FIX_OFF and reading.stage == "class"]
+    assert describe_result(reading, CLAIMS.claims, {}).endswith(f"held. {FIX_OFF_OPENING}")
+
+
 @pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED]], ids=len)
 def test_it_otherwise_opens_like_the_summary(readings, labels):
     analysis = find(readings, *labels)
@@ -82,7 +90,7 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
     assert "The effect is there: 11% on v1.36.5; " in rows[0][1]
     assert "v1.36.5: predicted ratio < 0.10" in rows[0][1]
     assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
-    assert "only a fraction of the CPU" in analysis.collect_headlines()["cpu"][0]
+    assert "only 11% of the CPU" in analysis.collect_headlines()["cpu"][0]
 
 
 def test_another_missed_prediction_has_its_value_but_no_headline(readings):
@@ -92,3 +100,49 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
 
     assert analysis.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
     assert analysis.collect_headlines() == {}
+
+
+@pytest.mark.parametrize(
+    ("stage", "affected", "fixed"),
+    [
+        ("class", "makes a pod BestEffort", "gets the class that its containers ask for"),
+        ("kernel", "loses its CPU weight", "has the settings of the same pod without it"),
+        ("quota", "refuses a pod", "admits a pod"),
+        ("cpu", "% of the CPU", "as much CPU"),
+        ("eviction", "uses most compared with its request", "uses most compared with its request"),
+        ("eviction-priority", "lowest priority", "lowest priority"),
+    ],
+)
+def test_a_run_of_one_stage_concludes_with_its_main_finding(readings, stage, affected, fixed):
+    of_stage = [reading for reading in readings if reading.stage == stage]
+    assert affected in format_opening(find(of_stage, AFFECTED))
+    assert fixed in format_opening(find(of_stage, FIXED))
+
+
+def test_the_build_time_opens_with_the_measured_factor_although_it_missed_the_prediction():
+    folder = ROOT / "experiments/build-time"
+    experiment = Experiment.load(folder)
+    claims = history.read(folder / "CLAIM.md")
+    attempts = [attempt for attempt in Store(folder / "results").attempts() if attempt.is_reference]
+    (analysis,) = build_analyses(group_attempts(read_all(attempts, claims), experiment), claims.claims, experiment)
+
+    assert "1 missed its prediction" in analysis.count()
+    assert analysis.title().endswith(" 4.7 times as long")
+
+
+def test_a_headline_has_no_value_that_is_falsified_or_was_not_measured(readings):
+    [claim] = [claim for claim in CLAIMS.claims if claim.id == "cpu-starved"]
+    falsified = change(readings, AFFECTED, claim.id, Verdict.FALSIFIED, ratio=0.9)
+    headline = find(falsified, AFFECTED, "v1.36.5").write_headline(claim)
+    assert headline.startswith("On 1.36 a pod")
+    assert "only 11% of" in headline
+
+    unmeasured = replace(claim, effect=Effect(label="CPU", show="absent"))
+    assert find(readings, AFFECTED).write_headline(unmeasured) == ""
+
+
+def test_a_headline_that_needs_an_effect_gets_a_warning():
+    keys = "id: a\nstage: class\ntitle: A\nwhen: 'True'\npredict: agree\nfalsify: not agree\nheadline: It is {effect}"
+    warnings = []
+    parse_claims(f"```yaml\n{keys}\n```\n", warnings.append)
+    assert warnings == ["CLAIM.md line 2: the headline is not shown: it has {effect}, so add an `effect`"]

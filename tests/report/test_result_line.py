@@ -5,17 +5,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import Effect
 from lab.report.result_line import describe_result
 from lab.results.reading import Reading
 from lab.stages import by_name
-from tests.helpers.captures import ROOT, cell_of, claims, load
+from tests.helpers.captures import cell_of, claims, load
 
 OLD = "v1.34.12"
 NEW = "v1.37.1"
-PLAIN = replace(claims()[0], id="mine", stage="class", title="It is *small*", when="True", effect=None)
+PLAIN = replace(claims()[0], id="mine", stage="class", title="It is *small*", when="True", effect=None, headline=None)
 HELD = replace(PLAIN, predict="True", falsify="False")
 FALSIFIED = replace(PLAIN, id="wrong", predict="False", falsify="pods['be'].status_class == 'BestEffort'")
 UNKNOWN = replace(PLAIN, id="open", predict="True", falsify="pods['absent'].status_class == 'BestEffort'")
@@ -24,67 +23,60 @@ GOOD = replace(HELD, effect=Effect(label="Survives", show="'yes'", good="True"))
 
 
 def describe(version, stage, given, *, problem="", warning=""):
+    cell = cell_of(version)
     raw = {**load(version, stage), "problem.txt": problem}
-    judged = judge(by_name[stage], cell_of(version), raw, given)
+    judged = judge(by_name[stage], cell, raw, given)
     judgements = tuple(replace(judgement, warning=warning) for judgement in judged.judgements)
     reading = Mock(
-        cell=cell_of(version), stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
+        cell=cell, stage=stage, observation=judged.observation, view=judged.view, problem=judged.problem,
         judgements=judgements,
     )  # fmt: skip
     reading.is_complete = Reading.is_complete.fget(reading)
     return describe_result(reading, given, {})
 
 
-@pytest.mark.parametrize(("version", "qos"), [(OLD, "BestEffort"), (NEW, "Burstable")])
-def test_the_class_stage_gives_the_class(version, qos):
-    label = "Its QoS class, when its containers request CPU and memory"
-    expected = f'the class stage ended with 3 claims held, and found "{qos}" for "{label}".'
-    assert describe(version, "class", claims()) == expected
+@pytest.mark.parametrize(
+    ("version", "stage", "finding"),
+    [
+        (OLD, "class", "On Kubernetes 1.34 an empty resources: {} next to its containers makes a pod BestEffort."),
+        (NEW, "kernel", "On 1.37 a pod with an empty resources: {} has the settings of the same pod without it."),
+    ],
+)
+def test_a_stage_gives_its_main_finding(version, stage, finding):
+    assert describe(version, stage, claims()) == f"the {stage} stage ended with 3 claims held. {finding}"
 
 
-def test_no_shipped_label_adds_a_colon_except_in_code():
-    labels = []
-    for file in [ROOT / "CLAIM.md", *ROOT.glob("experiments/*/CLAIM.md")]:
-        labels += [claim.effect.label for claim in history.read_valid_claims(file).claims if claim.effect]
-    assert any(": " in label for label in labels)
-    for label in labels:
-        line = describe(OLD, "class", [replace(GOOD, effect=replace(GOOD.effect, label=label))])
-        code = "".join(label.split("`")[1::2])
-        assert line.count(":") == code.count(":"), line
+@pytest.mark.parametrize(("headline", "finding"), [(None, "It dies."), ("It dies {effect}", "It dies twice.")])
+def test_a_bad_effect_comes_before_good_news(headline, finding):
+    effect = Effect(label="Is killed", show="'twice'", good="False")
+    bad = replace(HELD, id="bad", title="It dies", headline=headline, effect=effect)
+    assert describe(OLD, "class", [replace(GOOD, headline="It survives"), bad]).endswith(f"held. {finding}")
 
 
-def test_bad_effects_are_never_cut_off():
-    bad = replace(HELD, effect=Effect(label="Is `killed`", show="'twice'", good="False"))
-    line = describe(OLD, "class", [GOOD, GOOD, GOOD, bad])
-    assert line.endswith('found "twice" for "Is killed", "yes" for "Survives", "yes" for "Survives", and 1 more.')
+def test_without_a_headline_the_title_is_the_finding():
+    elsewhere = replace(HELD, id="other", title="Not here", when="False", headline="Not here")
+    assert describe(OLD, "class", [elsewhere, GOOD]) == "the class stage ended with 1 claim held. It is small."
 
 
-def test_held_claims_without_an_effect_give_their_titles():
-    elsewhere = replace(HELD, id="other", title="Not here", when="False")
-    assert (
-        describe(OLD, "class", [HELD, elsewhere])
-        == 'the class stage ended with 1 claim held, and confirmed "It is small".'
-    )
-
-
-def test_a_falsified_claim_comes_before_a_good_effect():
-    line = describe(OLD, "class", [GOOD, MISSED, FALSIFIED])
-    assert line.endswith(
-        '1 of 3 claims FALSIFIED (wrong), 1 of 3 claims MISSED (close), and found "yes" for "Survives".'
-    )
-
-
-def test_a_falsified_claim_without_an_effect_gives_what_was_found():
-    line = describe(OLD, "class", [HELD, FALSIFIED])
-    assert line.startswith("the class stage ended with 1 of 2 claims FALSIFIED (wrong), and the reason for wrong is ")
+def test_a_falsified_claim_gives_what_was_found_and_no_good_news():
+    line = describe(OLD, "class", [replace(GOOD, headline="It survives"), MISSED, FALSIFIED])
+    assert "1 of 3 claims FALSIFIED (wrong), 1 of 3 claims MISSED (close). Claim wrong: falsified by " in line
     assert "found pods.be.status_class='BestEffort'" in line
+    assert "survives" not in line
 
 
-def test_an_unknown_claim_gives_its_reason_and_no_effect():
+@pytest.mark.parametrize(
+    ("headline", "finding"), [("It is {effect}", "It is 4.7."), ("It is 5", "Claim close: predicted False.")]
+)
+def test_a_missed_claim_gives_only_a_headline_with_the_measured_value(headline, finding):
+    missed = replace(MISSED, headline=headline, effect=Effect(label="Factor", show="4.7"))
+    assert describe(OLD, "class", [missed]).endswith(f"MISSED (close). {finding}")
+
+
+def test_an_unknown_claim_gives_its_reason():
     line = describe(OLD, "class", [GOOD, UNKNOWN])
-    assert line.startswith("the class stage ended with 1 of 2 claims UNKNOWN (open), and the reason for open is ")
+    assert line.startswith("the class stage ended with 1 of 2 claims UNKNOWN (open). Claim open: ")
     assert "absent" in line
-    assert "Survives" not in line
 
 
 @pytest.mark.parametrize(
@@ -97,17 +89,18 @@ def test_a_failed_stage_gives_neither_values_nor_held_claims(given, judgements):
 
 def test_a_warning_is_mentioned_next_to_the_verdict():
     line = describe(OLD, "class", [GOOD], warning="a probe was removed")
-    assert line == 'the class stage ended with 1 claim held, 1 with a warning, and found "yes" for "Survives".'
+    assert line == "the class stage ended with 1 claim held, 1 with a warning. It is small."
 
 
 def test_a_stage_without_claims_gives_all_of_a_few_values():
     line = describe(NEW, "quota", [])
-    assert line.startswith('the quota stage ended with no claims, and found "refused" for "be, Creation", ')
+    assert line.startswith("the quota stage ended with no claims. It measured be, Creation = refused; ")
     assert line.count("Creation") == 6
 
 
-def test_a_stage_without_claims_gives_only_the_bad_ones_of_many_values():
-    assert describe(NEW, "class", []) == "the class stage ended with no claims, and found 6 values."
+def test_a_stage_without_claims_gives_only_the_bad_ones_of_many_values(monkeypatch):
+    monkeypatch.setattr("lab.report.result_line.MAX_VALUES_CHARS", 100)
+    assert describe(NEW, "class", []) == "the class stage ended with no claims. It measured 6 values."
     assert describe(OLD, "class", []).endswith(
-        '"BestEffort" for "emp-burstable, status.qosClass", "BestEffort" for "emp-guaranteed, status.qosClass".'
+        "among them emp-burstable, status.qosClass = BestEffort; emp-guaranteed, status.qosClass = BestEffort."
     )

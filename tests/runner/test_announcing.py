@@ -12,7 +12,9 @@ from lab.stages.common.contract import Options
 from lab.terminal.progress import TerminalDisplay
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
-RESULT = 'the class stage ended with 3 claims held, and found "{}" for "Its QoS class, when its containers request CPU and memory".'
+RESULT = "the class stage ended with 3 claims held. On Kubernetes"
+AFFECTED = f"v1.34.12: {RESULT} 1.34 an empty resources: {{}} next to its containers makes a pod BestEffort."
+FIXED = f"v1.37.1: {RESULT} 1.37 a pod with an empty resources: {{}} gets the class that its containers ask for."
 
 
 @pytest.fixture
@@ -35,8 +37,8 @@ def test_parallel_nodes_give_each_result_once_and_before_their_next_stage(announ
     run(both, announcing)
 
     lines = read_lines(capfd)
-    assert lines.index(f"v1.34.12: {RESULT.format('BestEffort')}") < lines.index("v1.34.12: kernel")
-    assert lines.index(f"v1.37.1: {RESULT.format('Burstable')}") < lines.index("v1.37.1: kernel")
+    assert lines.index(AFFECTED) < lines.index("v1.34.12: kernel")
+    assert lines.index(FIXED) < lines.index("v1.37.1: kernel")
     assert len(lines) == len(set(lines))
 
 
@@ -74,4 +76,4 @@ def test_results_from_a_worker_are_given_when_they_arrive(announcing, capfd, tmp
 
     machines._receive_results(task, OLD, measured, announcing)
 
-    assert read_lines(capfd)[-1] == f"v1.34.12: {RESULT.format('BestEffort')}"
+    assert read_lines(capfd)[-1] == AFFECTED
