@@ -8,19 +8,22 @@ from typing import Any
 
 from typer.core import TyperCommand, TyperOption
 
-from lab.cli.commas import join_lists
+from lab.cli.commas import join_lists, split_versions
 from lab.cli.installed import format_program
+from lab.cli.misplaced import CommandLine, check_operands
 from lab.core.model import UsageError
 from lab.terminal import console
 
 
 class WarningCommand(TyperCommand):
-    """A subcommand that names the values that it ignores, and corrects a list without commas."""
+    """A subcommand that names the values that it ignores, and corrects a list without commas or a misplaced operand."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the arguments as usual, then warn."""
         if not ctx.resilient_parsing:
             self._require_commas(args)
+            self._check_operands(args)
+            self._require_two_arguments(args)
         rest = super().parse_args(ctx, list(args))
         if ctx.resilient_parsing:
             return rest
@@ -42,6 +45,18 @@ class WarningCommand(TyperCommand):
         if joined != args:
             command = f"{format_program()} {shlex.join([str(self.name), *joined])}"
             raise UsageError(f"a list needs commas between its items, and no spaces:\n  {command}")
+
+    def _require_two_arguments(self, args: list[str]) -> None:
+        if self.name == "diff" and (split := split_versions(args)) != args:
+            command = f"{format_program()} diff {shlex.join(split)}"
+            raise UsageError(f"`lab diff` takes two versions as separate arguments, without a comma:\n  {command}")
+
+    def _check_operands(self, args: list[str]) -> None:
+        value_options = []
+        for option in self.params:
+            if isinstance(option, TyperOption) and not (option.is_flag or option.count):
+                value_options += option.opts
+        check_operands(CommandLine(name=str(self.name), arguments=args, value_options=value_options))
 
     def _collect_values(self, ctx: Any, args: list[str]) -> dict[str, list[str]]:
         """Return all values of the options that keep only their last, by parsing as if they kept all."""

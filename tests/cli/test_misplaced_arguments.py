@@ -1,4 +1,4 @@
-"""A file or the rest of a list in place of an experiment's folder gets the right command."""
+"""A file, a version, a workload or the rest of a list in place of a path gets the right command."""
 
 import shlex
 from pathlib import Path
@@ -79,7 +79,7 @@ def test_the_folder_is_found_from_any_depth(experiment, capfd, monkeypatch, dire
     assert fail(capfd, f"summary {file}").endswith(f"instead: {folder}\n")
 
 
-@pytest.mark.parametrize("file", ["page.html", "claims.xml", "README.md"])
+@pytest.mark.parametrize("file", ["notes.txt", "README.md"])
 def test_only_a_manifest_is_for_lab_try(experiment, capfd, file):
     Path(file).touch()
     error = fail(capfd, f"summary {file}")
@@ -89,3 +89,58 @@ def test_only_a_manifest_is_for_lab_try(experiment, capfd, file):
 
 def test_an_option_is_no_item_of_a_list(experiment, capfd):
     assert "--quick,1.37" not in fail(capfd, "plan --versions --quick 1.37")
+
+
+@pytest.mark.parametrize(
+    ("command", "suggestion"),
+    [
+        ("plan v1.37.1", "lab plan --versions v1.37.1"),
+        ("run v1.34.12,v1.37.1+k3s1 --stage class", "lab run --stage class --versions v1.34.12,v1.37.1+k3s1"),
+        ("run . 1.36, 1.37 --quick", "lab run . --quick --versions 1.36,1.37"),
+        ("summary 1.37 --check", "lab summary --check"),
+        ("judge 1.36,1.37", "lab judge"),
+        ("bisect v1.35.4 v1.35.12 --claim a", "lab bisect . v1.35.4 v1.35.12 --claim a"),
+        ("why web.yaml 1.36", "lab why web.yaml --versions 1.36"),
+        ("try 1.36,1.37", "lab try FILE --versions 1.36,1.37"),
+        ("scan . 1.36", "lab scan ."),
+        ("summary report.html", "lab summary --html report.html"),
+        ("summary . 'my report.HTML' --results r", "lab summary . --results r --html 'my report.HTML'"),
+        ("summary junit.xml", "lab summary --junit junit.xml"),
+        ("run junit.xml --versions 1.37", "lab run --versions 1.37 --junit junit.xml"),
+        ("run . report.html --versions 1.37 --results r", "lab summary . --results r --html report.html"),
+        ("judge . all.csv --results=r", "lab export all.csv --experiment . --results=r"),
+        ("summary report.json", "lab summary --json > report.json"),
+        ("summary report.md", "lab summary"),
+        ("why deployment/web -n shop", "lab why --live deployment/web -n shop"),
+        ("why deployments.apps/web", "lab why FILE --name deployments.apps/web"),
+        ("why web.yaml sts/db", "lab why web.yaml --name sts/db"),
+        ("scan Pod/web", "lab why --live Pod/web"),
+        ("try deploy/web --versions 1.37", "kubectl get deploy/web -o yaml | lab try - --versions 1.37"),
+    ],
+)
+def test_a_version_a_report_or_a_workload_gets_its_command(experiment, capfd, monkeypatch, command, suggestion):
+    monkeypatch.chdir(experiment.folder)
+    assert f"\n  {suggestion}\n" in fail(capfd, command)
+
+
+def test_a_report_that_was_written_before_gets_its_option_too(experiment, capfd):
+    Path("report.html").touch()
+    assert fail(capfd, "summary report.html").endswith("lab summary --html report.html\n")
+
+
+@pytest.mark.parametrize("path", ["deploy/web.yaml", "charts/web", "d/web"])
+def test_a_missing_path_is_no_workload(experiment, capfd, path):
+    assert "--live" not in fail(capfd, f"why {path}")
+
+
+@pytest.mark.parametrize("path", ["deploy/web", "1.37"])
+def test_a_file_may_have_the_name_of_a_workload_or_a_version(experiment, path):
+    Path(path).parent.mkdir(exist_ok=True)
+    Path(path).write_text(POD)
+    assert main(["why", path]) == EXIT_OK
+
+
+@pytest.mark.parametrize("name", ["1.37", "report.html"])
+def test_an_experiment_may_have_the_name_of_a_version_or_a_report(experiment, node, monkeypatch, name):
+    monkeypatch.chdir(experiment.folder.rename(experiment.folder.with_name(name)).parent)
+    assert main(["plan", name, "--versions", "1.36"]) == EXIT_OK

@@ -1,0 +1,178 @@
+"""Recognize a version, a report or a workload in place of a path, and give the command that was meant."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.cli.commas import is_version
+from lab.cli.installed import format_program
+from lab.core.model import UsageError
+
+_TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
+_TAKE_MANIFESTS = ("why", "try", "scan")
+_REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
+_KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
+_MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".toml")
+_KINDS = {
+    "pod": "po",
+    "deployment": "deploy",
+    "statefulset": "sts",
+    "daemonset": "ds",
+    "replicaset": "rs",
+    "replicationcontroller": "rc",
+    "job": "job",
+    "cronjob": "cj",
+}
+"""The kinds of workloads, with kubectl's short names."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandLine:
+    """A subcommand and its arguments. ``value_options`` are all of its options that take a value."""
+
+    name: str
+    arguments: Sequence[str]
+    value_options: Collection[str]
+
+    @property
+    def operands(self) -> dict[int, str]:
+        """The arguments that are neither an option nor its value, by position."""
+        operands = {}
+        for position, argument in enumerate(self.arguments):
+            is_value = position > 0 and self.arguments[position - 1] in self.value_options
+            is_option = argument.startswith("-") and argument != "-"
+            if not is_value and not is_option:
+                operands[position] = argument
+        return operands
+
+    def omit(self, positions: Collection[int]) -> list[str]:
+        """Return the arguments at all other positions."""
+        return [argument for position, argument in enumerate(self.arguments) if position not in positions]
+
+    def list_other_operands(self, positions: Collection[int]) -> list[str]:
+        """Return the operands at all other positions."""
+        return [operand for position, operand in self.operands.items() if position not in positions]
+
+
+def check_operands(line: CommandLine) -> None:
+    """Raise UsageError with the right command if an operand is something else than the path that it has to be."""
+    if "--help" in line.arguments or "-h" in line.arguments:
+        return
+    if line.name in _TAKE_A_FOLDER:
+        _check_versions(line)
+        _check_report(line)
+    elif line.name in _TAKE_MANIFESTS and not (line.name == "why" and "--live" in line.arguments):
+        _check_versions(line)
+        _check_workload(line)
+
+
+def _check_versions(line: CommandLine) -> None:
+    found = {position: operand for position, operand in line.operands.items() if _names_versions(operand)}
+    if not found:
+        return
+    versions = [item for item in ",".join(found.values()).split(",") if item]
+    rest = line.omit(found)
+    has_path = bool(line.list_other_operands(found))
+    problem = f"there is no file or folder {next(iter(found.values()))}"
+    if line.name == "bisect":
+        if not has_path and len(versions) == 2:
+            command = _format("bisect", "." if Path("CLAIM.md").exists() else "FOLDER", *versions, *rest)
+            raise UsageError(f"{problem}. The folder of the experiment comes before the two releases:{command}")
+    elif line.name in ("summary", "judge"):
+        command = _format(line.name, *rest)
+        raise UsageError(f"{problem}. `lab diff` compares two versions, and this command reads all of them:{command}")
+    elif line.name == "scan":
+        command = _format("scan", *_name_manifests(rest, has_path))
+        raise UsageError(f"{problem}. A scan takes no version, and names the affected ones itself:{command}")
+    else:
+        if line.name in _TAKE_MANIFESTS:
+            rest = _name_manifests(rest, has_path)
+        command = _format(line.name, *rest, "--versions", ",".join(versions))
+        raise UsageError(f"{problem}. To select versions, use --versions:{command}")
+
+
+def _names_versions(operand: str) -> bool:
+    items = [item for item in operand.split(",") if item]
+    return bool(items) and all(map(is_version, items)) and not os.path.lexists(operand)
+
+
+def _name_manifests(arguments: Sequence[str], has_path: bool) -> list[str]:
+    return list(arguments) if has_path or "--live" in arguments else ["FILE", *arguments]
+
+
+def _check_report(line: CommandLine) -> None:
+    for position, operand in line.operands.items():
+        if not os.path.isdir(operand) and (advice := _advise_on_report(line, position)):
+            raise UsageError(f"{operand} is not the folder of an experiment. {advice}")
+
+
+def _advise_on_report(line: CommandLine, position: int) -> str:
+    """Return how to write the report that an operand names, or nothing if it names none."""
+    file = line.arguments[position]
+    suffix = Path(file).suffix.lower()
+    rest = line.omit([position])
+    folders = [operand for operand in line.list_other_operands([position]) if os.path.isdir(operand)]
+    location = _select_results(line)
+    summary = rest if line.name == "summary" else [*folders, *location]
+    lead = "To write that file from the stored results, run:"
+    if option := _REPORT_OPTIONS.get(suffix):
+        if line.name == "run" and option in line.value_options:
+            return f"To write that file, use {option}:{_format('run', *rest, option, file)}"
+        return lead + _format("summary", *summary, option, file)
+    if suffix == ".csv":
+        experiment = ["--experiment", folders[0]] if folders else []
+        return lead + _format("export", file, *experiment, *location)
+    # A JSON or Markdown file that exists is more likely a manifest or a CLAIM.md.
+    if suffix == ".json" and not os.path.lexists(file):
+        return f"{lead}{_format('summary', *summary, '--json')} > {shlex.quote(file)}"
+    if suffix == ".md" and not os.path.lexists(file):
+        command = _format("summary", *summary)
+        return f"The report in Markdown is summary.md in the results folder. To write it, run:{command}"
+    return ""
+
+
+def _select_results(line: CommandLine) -> list[str]:
+    """Return ``--results`` with its value, as it was typed."""
+    for position, argument in enumerate(line.arguments):
+        if argument == "--results":
+            return list(line.arguments[position : position + 2])
+        if argument.startswith("--results="):
+            return [argument]
+    return []
+
+
+def _check_workload(line: CommandLine) -> None:
+    for position, operand in line.operands.items():
+        if _names_workload(operand) and (advice := _advise_on_workload(line, position)):
+            raise UsageError(f"{operand}: there is no such file. {advice}")
+
+
+def _names_workload(operand: str) -> bool:
+    match = _KIND_AND_NAME.fullmatch(operand)
+    if match is None or operand.endswith(_MANIFEST_SUFFIXES) or os.path.lexists(operand):
+        return False
+    return any(match[1].lower() in (kind, f"{kind}s", short) for kind, short in _KINDS.items())
+
+
+def _advise_on_workload(line: CommandLine, position: int) -> str:
+    """Among other paths, only `lab why` can select a workload; for the others, it is one more missing file."""
+    workload = line.arguments[position]
+    rest = line.omit([position])
+    in_files = "For that workload in your manifests, run:"
+    in_cluster = "For that workload in your cluster, run:"
+    if line.list_other_operands([position]):
+        return in_files + _format("why", *rest, "--name", workload) if line.name == "why" else ""
+    if line.name == "try":
+        return f"{in_cluster}\n  kubectl get {workload} -o yaml | {format_program()} {shlex.join(['try', '-', *rest])}"
+    options = rest if line.name == "why" else []
+    live = _format("why", "--live", workload, *options)
+    return f"{in_cluster}{live}\n{in_files}{_format('why', 'FILE', '--name', workload)}"
+
+
+def _format(*words: str) -> str:
+    return f"\n  {format_program()} {shlex.join(words)}"
