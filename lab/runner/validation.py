@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
 from lab.experiment import Experiment, isolation
 from lab.experiment.images import list_sources
@@ -14,6 +15,7 @@ from lab.kubernetes.locked_gates import check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.nodes.digitalocean.provider import DropletProvider
+from lab.results.choice import MESSAGE_COLUMNS
 from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -166,10 +168,11 @@ def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
                 inputs.update(difference.inputs)
         if cells:
             names = sorted(inputs)
-            warnings.append(
+            text = (
                 f"stage {stage.name} was measured on {', '.join(cells)} with other inputs ({', '.join(names)}), so the "
                 "summary will refuse the results with exit code 4; add those versions to this run, or use --results"
             )
+            warnings.append("\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: "))))
     return warnings
 
 

@@ -17,6 +17,7 @@ from lab.results.reference import IMPORTED
 from lab.results.store import Store
 from tests.cli.test_run_command import RUN
 from tests.cli.test_run_report import fail_to_install
+from tests.conftest import ROOT
 from tests.helpers import bundled_results
 from tests.helpers.git import Repository
 
@@ -261,3 +262,17 @@ def test_an_edited_shared_template_makes_another_experiments_attempt_outdated(ex
     assert "changed since class was measured: critical, emp-burstable" in lab(capfd, "summary")
     assert main([*RUN, "--missing"]) == EXIT_OK
     assert node.count_nodes() == 2
+
+
+def test_the_warning_about_an_edited_pod_fits_a_narrow_terminal_as_the_tutorial_shows_it(clone, node, capfd):
+    main(["run", "--versions", "v1.34.12", "--stages", "class"])
+    cases = clone / "manifests/cases.toml"
+    cases.write_text(cases.read_text().replace('cpu = "200m"', 'cpu = "400m"'))
+    capfd.readouterr()
+
+    assert main(["plan", "--versions", "v1.37.1", "--stages", "class"]) == EXIT_OK
+
+    warning = capfd.readouterr().err
+    assert warning.startswith("warning: stage class was measured on v1.34.12")
+    assert max(map(len, warning.splitlines())) <= 80
+    assert warning in (ROOT / "docs/tutorial.md").read_text()
