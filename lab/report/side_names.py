@@ -46,8 +46,8 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
 
 
 def _name_same_results(options: Sequence[Sequence[Option]]) -> bool:
-    first, second = ([side.measurements for side, _ in of_name] for of_name in options)
-    return first == second
+    first, *others = ([side.measurements for side, _ in of_name] for of_name in options)
+    return all(other == first for other in others)
 
 
 def _is_with_itself(a: Side, b: Side) -> bool:
