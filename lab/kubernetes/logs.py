@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from lab.core.model import LabError, TransportError
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.node_check import K3S_CONTAINERD_LOG
+from lab.nodes import journal
 from lab.nodes.contract import CLOUD_INIT_LOG, Node
 from lab.nodes.host import Command
 
@@ -38,7 +39,7 @@ def collect_logs(node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str
 def _collect_node_logs(node: Node) -> Iterator[tuple[str, str]]:
     for name, script in NODE_LOGS.items():
         try:
-            text = node.host.run(Command(argv=("sh", "-c", script))).stdout
+            text = journal.run_reader(node.host, Command(argv=("sh", "-c", script))).stdout
         except TransportError as error:
             # Every further command would wait for the same timeout.
             yield name, f"{error}\n"

@@ -12,6 +12,7 @@ from lab.experiment import NODE
 from lab.experiment.program import Program
 from lab.kubernetes import build
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
+from lab.nodes import journal
 from lab.nodes.host import Command
 
 ON_NODE = f"{PROJECT_FOLDER}/program"
@@ -77,6 +78,6 @@ def start(program: Program, cluster: Cluster) -> None:
     if result.exit_status != 0:
         # On a busy node, journald may not have stored the program's last lines yet.
         host.run(Command(argv=("journalctl", "--sync"), repeatable=True, check=False))
-        journal = ("journalctl", "-u", UNIT, "-n", "20", "-o", "cat", "--no-pager")
-        output = host.run(Command(argv=journal, repeatable=True)).stdout.strip()
+        tail = ("journalctl", "-u", UNIT, "-n", "20", "-o", "cat", "--no-pager")
+        output = journal.run_reader(host, Command(argv=tail, repeatable=True)).stdout.strip()
         raise NodeError(f"{program.name} did not become ready on {host.name}; log tail:\n{output}")

@@ -42,7 +42,7 @@ def test_a_node_boots_under_qemu_beside_a_node_of_the_other_engine(cache, artifa
 
 
 def test_the_class_claims_hold_under_qemu(cache, tmp_path, capfd):
-    """It needs a fast, idle core: on a slow one, the emulated node could not even read its journal in time."""
+    """It needs most of a core: with a third of one, the kubelet does not start within systemd's 90 seconds."""
     flags = ["--versions", NEWEST, "--stages", "class", "--quick", "--provider", "local", "--json"]
     # Other tests share this cache, and a node of theirs can still be running.
     others = set(cache.glob("nodes/*"))

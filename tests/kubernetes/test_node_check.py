@@ -147,7 +147,10 @@ def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
             return wait_until(f"{word!r} in the kernel log", probe, Deadline.after(PATIENCE_S))
 
         def probe_kubelet_log():
-            return journal.find_end(node.host, cluster.kubelet_unit), "no entry"
+            try:
+                return journal.find_end(node.host, cluster.kubelet_unit), ""
+            except journal.UnreadableJournal as error:
+                return None, str(error)
 
         cluster.check_node(EXPERIMENT, is_fresh=True)
 
@@ -172,7 +175,8 @@ def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
         run(DISABLE_JOURNAL)
         expect_fault("journal has no readable log")
         run(f"rm {NO_STORAGE}")
-        assert journal.find_end(node.host) is None
+        with pytest.raises(journal.UnreadableJournal):
+            journal.find_end(node.host)
         journal.restart_if_unreadable(node.host)
         cluster.restart_kubelet([])
         wait_until("the kubelet's log", probe_kubelet_log, Deadline.after(PATIENCE_S))

@@ -260,6 +260,7 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
     lab = replace(lab, experiment=Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases))
     node = Mock(folder=tmp_path)
     node.host.run.return_value.stdout = "line\n" * 500 + "probe output: hunter2"
+    node.host.run.return_value.stderr = ""
     lab.kubernetes.collect_logs = lambda *_: collect_logs(node, None)
 
     run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)

@@ -431,10 +431,7 @@ class StageContext:
 
     def get_journal_cursor(self) -> journal.JournalPosition:
         """Return the position of the newest entry in the node's journal."""
-        position = journal.find_end(self.host)
-        if position is None:
-            raise NodeError("the node's journal has no readable entry")
-        return position
+        return journal.find_end(self.host)
 
     def read_journal(self, cursor: journal.JournalPosition, *, unit: str | None) -> str:
         """Return the journal of a unit, or of the kernel if ``unit`` is None, after a cursor."""
