@@ -9,6 +9,7 @@ import requests
 import truststore
 from requests.adapters import HTTPAdapter
 from urllib3 import ProxyManager
+from urllib3.exceptions import ReadTimeoutError
 
 
 class SystemTrustAdapter(HTTPAdapter):
@@ -40,6 +41,9 @@ def open_session() -> requests.Session:
 
 def find_cause(error: BaseException) -> BaseException:
     """Return the innermost error, such as ConnectionRefusedError, which requests and urllib3 wrap several times."""
+    if isinstance(error, ReadTimeoutError):
+        # It names the time limit, and its own cause says only "timed out".
+        return error
     for inner in (error.__cause__, *error.args):
         if isinstance(inner, BaseException):
             return find_cause(inner)
