@@ -25,6 +25,7 @@ INSTALL_PACKAGES := sh scripts/install-packages.sh
 # Any Python can run this. Its version is `requires-python` in pyproject.toml.
 CHECK_PYTHON := import sys; sys.version_info >= (3, 11) or sys.exit("%s is Python %s, but the lab needs 3.11 or later: \
 	install a newer one and name it, as in make %s PYTHON=python3.13" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
+NAME_VENV_PACKAGE := import sys; print("python3.%d-venv" % sys.version_info[1])
 # A worker runs whole files, whose tests share their node. tests/conftest.py chooses their order and the number of workers.
 PARALLEL := --numprocesses=auto --dist=loadfile --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
@@ -54,11 +55,13 @@ test-packages: | packages
 # A complete .venv has its own Python, so PYTHON need not be given again.
 venv-package:
 	@test -e .venv/.installed || $(PYTHON) -c '$(CHECK_PYTHON)' '$(PYTHON)' '$(MAKECMDGOALS)'
-	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || $(INSTALL_PACKAGES) python3-venv
+	@test -e .venv/.installed || $(PYTHON) -c 'import ensurepip' 2>/dev/null || \
+		$(INSTALL_PACKAGES) "$$($(PYTHON) -c '$(NAME_VENV_PACKAGE)')"
 
-# Without --clear, the .venv of a failed installation would keep its links to the Python that created it.
+# Without --clear, a .venv would keep its links to a Python that is too old. Any other may have the user's packages.
 .venv/.installed: pyproject.toml constraints.txt | venv-package
-	test -e $@ || $(PYTHON) -m venv --clear .venv
+	@test ! -e .venv || $(BIN)/python -c '$(CHECK_PYTHON)' '' '' 2>/dev/null || $(PYTHON) -m venv --clear .venv
+	test -e $(BIN)/pip || $(PYTHON) -m venv .venv
 	$(INSTALL) '.[run]'
 	@touch $@
 

@@ -149,6 +149,15 @@ def test_a_complete_environment_is_updated_whatever_the_default_python(tmp_path,
     assert (tmp_path / ".venv/bin/other").exists()
 
 
+def test_an_environment_that_the_user_has_created_keeps_its_packages(tmp_path, make_with_python):
+    assert make_with_python("3.13.0").returncode == 0
+    (tmp_path / ".venv/bin/other").touch()
+    (tmp_path / ".venv/.installed").unlink()
+
+    assert make_with_python("3.13.0").returncode == 0
+    assert (tmp_path / ".venv/bin/other").exists()
+
+
 def test_every_dependency_is_pinned_within_its_range():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     lines = [line for line in (ROOT / "constraints.txt").read_text().splitlines() if not line.startswith("#")]
