@@ -151,9 +151,10 @@ def _make_first_contact(url: str) -> str | None:
 
 
 def _send_probe(url: str, outcome: Future[Exception | None]) -> None:
+    """A release server may redirect to another host for its files, and a firewall may block only that one."""
     try:
         with https.open_session() as session:
-            session.head(url, timeout=(FIRST_CONNECT_S, FIRST_ANSWER_S), allow_redirects=False)
+            session.head(url, timeout=(FIRST_CONNECT_S, FIRST_ANSWER_S), allow_redirects=True)
     except Exception as error:
         outcome.set_result(error)
     else:

@@ -171,6 +171,19 @@ def test_an_unreachable_server_is_asked_for_no_other_version_and_by_no_other_pro
     assert server.connections == 3
 
 
+def test_a_server_that_redirects_to_an_unreachable_one_is_unreachable(tmp_path, server, monkeypatch):
+    class Redirect(BaseHTTPRequestHandler):
+        def do_HEAD(self):
+            self.send_response(302)
+            self.send_header("Location", server.url + self.path)
+            self.end_headers()
+
+    server.faults = ["drop"] * 3
+    with serve(Redirect) as front:
+        monkeypatch.setenv("LAB_K3S_MIRROR", front.url)
+        assert "cannot be reached" in report_failure(open_releases(tmp_path))
+
+
 def test_an_unreachable_server_does_not_affect_another(tmp_path, monkeypatch):
     with serve(Handler) as blocked:
         blocked.faults = ["drop"] * 3
