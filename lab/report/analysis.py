@@ -210,7 +210,9 @@ class Analysis:
                 if judgement.claim != claim.id:
                     continue
                 effect, _ = evaluate_effect(claim, attempt.cell, attempt.view)
-                if not is_supported(claim, judgement.verdict, effect):
+                # Earlier releases of the bundled CLAIM.md have this headline without the measured value.
+                has_effect = judgement.verdict is Verdict.MISSED and article.has_effect_if_missed(claim)
+                if not has_effect and not is_supported(claim, judgement.verdict, effect):
                     cells.append(attempt.cell)
         return cells
 
