@@ -63,15 +63,12 @@ def split_versions(arguments: Sequence[str]) -> list[str]:
     >>> split_versions(["--versions", "1.36,1.37", "--json"])
     ['1.36', '1.37', '--json']
     """
-    split: list[str] = []
-    for argument in join_lists(arguments, ["--versions"]):
-        value = argument.removeprefix("--versions=")
-        if "," not in value or not _continues_list(value, "--versions"):
-            split.append(argument)
-            continue
-        if split[-1:] == ["--versions"]:
-            split.pop()
-        versions = [version for version in value.split(",") if version]
-        # Of a longer list, the last step is the likeliest question.
-        split += versions[-2:]
-    return split
+    joined = join_lists(arguments, ["--versions"])
+    values = [argument.removeprefix("--versions=") for argument in joined]
+    lists = [value for value in values if _continues_list(value, "--versions")]
+    if not any("," in value for value in lists):
+        return list(arguments)
+    versions = [version for version in ",".join(lists).split(",") if version]
+    others = [value for value in values if value not in (*lists, "--versions")]
+    # Of a longer list, the last step is the likeliest question.
+    return [*versions[-2:], *others]

@@ -77,6 +77,10 @@ def _check_versions(line: CommandLine) -> None:
         return
     versions = [item for item in ",".join(found.values()).split(",") if item]
     rest = line.omit(found)
+    if "--versions" in rest[:-1] and "--versions" in line.value_options:
+        position = rest.index("--versions")
+        versions += rest[position + 1].split(",")
+        del rest[position : position + 2]
     has_path = bool(line.list_other_operands(found))
     problem = f"there is no file or folder {next(iter(found.values()))}"
     if line.name == "bisect":

@@ -63,11 +63,15 @@ def list_shared(pairs: Sequence[Pair]) -> list[Reading]:
 
 
 def drop_shared(pairs: Sequence[Pair]) -> list[Pair]:
-    """Return the pairs without those attempts, and without the pairs that then have no stage in common."""
+    """Return the pairs without those attempts."""
     kept = []
     for left, right in pairs:
         stages = {attempt.stage for attempt in list_shared([(left, right)])}
-        common = left.attempts.keys() & right.attempts.keys()
-        if not stages or common - stages:
-            kept.append((left.drop_stages(stages), right.drop_stages(stages)))
+        kept.append((left.drop_stages(stages), right.drop_stages(stages)))
     return kept
+
+
+def has_only_shared(pairs: Sequence[Pair]) -> bool:
+    """Return whether every attempt that has a counterpart would be compared with itself."""
+    has_others = any(left.attempts.keys() & right.attempts.keys() for left, right in drop_shared(pairs))
+    return bool(list_shared(pairs)) and not has_others

@@ -15,7 +15,7 @@ from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.report.analysis import format_value
-from lab.report.cell_pairs import Pair, drop_shared, label_pairs, list_shared, pair_cells
+from lab.report.cell_pairs import Pair, drop_shared, has_only_shared, label_pairs, list_shared, pair_cells
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
 from lab.report.versions import REFERENCE
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
@@ -99,7 +99,7 @@ class Diff:
     rows: Sequence[Quantity]
     contrast: Contrast
     shared: Sequence[Reading] = ()
-    """The attempts that are on both sides. They are left out, unless there are no others."""
+    """The attempts that are on both sides. They are left out, unless both sides are the same in all."""
     is_with_itself: bool = False
 
     def count(self, change: str) -> int:
@@ -109,7 +109,7 @@ class Diff:
     def summarize(self) -> str:
         """Summarise the changes in one sentence. Beside the user's own values, those of the reference do not count."""
         if self.is_with_itself:
-            return f"From {self.a.title} to {self.b.title}: both names select the same results, so nothing is compared"
+            return f"From {self.a.title} to {self.b.title}: the same attempts are on both sides, so nothing is compared"
         own = self._drop_fillers()
         missing = own.count("missing")
         total = sum(len(row.versions) for row in own.rows) - missing
@@ -146,7 +146,7 @@ class Diff:
         return [*sentences, *self._describe_shared()]
 
     def _describe_shared(self) -> list[str]:
-        if self.is_with_itself or not self.shared:
+        if not self.shared or self.a.measurements == self.b.measurements:
             return []
         versions = ", ".join(dict.fromkeys(attempt.cell.label for attempt in self.shared))
         return [
@@ -180,8 +180,10 @@ def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
     shared = list_shared(pairs)
-    distinct = drop_shared(pairs)
-    pairs = distinct or pairs
+    is_with_itself = has_only_shared(pairs)
+    # Whoever names the same results twice gets their values.
+    if a.measurements != b.measurements:
+        pairs = drop_shared(pairs)
     labels = label_pairs(pairs)
     return Diff(
         a=a,
@@ -190,7 +192,7 @@ def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
         rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
         contrast=_contrast_sides(a, b, pairs, experiment),
         shared=shared,
-        is_with_itself=not distinct,
+        is_with_itself=is_with_itself,
     )
 
 

@@ -12,7 +12,7 @@ from lab.core.model import Cell, UsageError
 from lab.core.version import Version
 from lab.kubernetes.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
-from lab.report.cell_pairs import drop_shared, pair_cells
+from lab.report.cell_pairs import has_only_shared, pair_cells
 from lab.report.sides import Side, build_side, load_published
 from lab.results.choice import get_sort_key
 
@@ -35,7 +35,7 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
     options = [_list_options(name, results, read) for name in names]
     pairs = list(product(*options))
     if not _name_same_results(options):
-        pairs = [pair for pair in pairs if not _is_with_itself(*(side for side, _ in pair))] or pairs
+        pairs = [pair for pair in pairs if not _is_with_itself(pair)] or pairs
     for pair in pairs:
         is_own = not any(side.is_reference or side.is_published for side, _ in pair)
         is_alike = all(facts == pair[0][1] for _, facts in pair)
@@ -50,9 +50,9 @@ def _name_same_results(options: Sequence[Sequence[Option]]) -> bool:
     return all(other == first for other in others)
 
 
-def _is_with_itself(a: Side, b: Side) -> bool:
-    pairs = pair_cells(a.cells, b.cells)
-    return bool(pairs) and not drop_shared(pairs)
+def _is_with_itself(pair: Sequence[Option]) -> bool:
+    (a, _), (b, _) = pair
+    return has_only_shared(pair_cells(a.cells, b.cells))
 
 
 def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Option]:

@@ -97,6 +97,7 @@ def test_an_option_is_no_item_of_a_list(experiment, capfd):
         ("plan v1.37.1", "lab plan --versions v1.37.1"),
         ("run v1.34.12,v1.37.1+k3s1 --stage class", "lab run --stage class --versions v1.34.12,v1.37.1+k3s1"),
         ("run . 1.36, 1.37 --quick", "lab run . --quick --versions 1.36,1.37"),
+        ("run 1.37 --versions 1.36", "lab run --versions 1.37,1.36"),
         ("summary 1.37 --check", "lab summary --check"),
         ("judge 1.36,1.37", "lab judge"),
         ("bisect v1.35.4 v1.35.12 --claim a", "lab bisect . v1.35.4 v1.35.12 --claim a"),

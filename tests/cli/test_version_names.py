@@ -175,7 +175,7 @@ def test_the_users_upstream_result_is_not_compared_with_itself(lab, experiment):
 
 def test_one_result_under_two_names_is_no_good_news(lab):
     result = json.loads(lab("diff", "1.37", "v1.37.1", "--json"))["result"]
-    assert result.endswith("both names select the same results, so nothing is compared")
+    assert result.endswith("the same attempts are on both sides, so nothing is compared")
 
 
 def test_two_folders_do_not_compare_the_attempts_that_they_share(lab, experiment):
@@ -187,6 +187,15 @@ def test_two_folders_do_not_compare_the_attempts_that_they_share(lab, experiment
     assert answer["values"]
     assert not [row for row in answer["values"] if "v1.37.0" in row["cells"]]
     assert "1 attempt of v1.37.0" in answer["origins"][-1]
+
+
+def test_a_folder_does_not_compare_an_attempt_with_its_copy_in_a_part_of_it(lab, experiment):
+    shutil.copytree(experiment.folder / "results", experiment.folder / "part")
+    shutil.rmtree(experiment.folder / "part/_reference/upstream-v1.37.0")
+
+    answer = json.loads(lab("diff", "part", "results", "--json"))
+
+    assert {cell for row in answer["values"] for cell in row["cells"]} == {"v1.37.1 / v1.37.0"}
 
 
 @pytest.mark.parametrize("folder", ["", "other:"])
@@ -204,7 +213,14 @@ def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, f
 
 
 @pytest.mark.parametrize(
-    "typed", ["1.37.0,1.37.1", "1.37.0, 1.37.1", "--versions 1.37.0,1.37.1", "--versions=1.36,1.37.0,1.37.1"]
+    "typed",
+    [
+        "1.37.0,1.37.1",
+        "1.37.0, 1.37.1",
+        "1.36 1.37.0,1.37.1",
+        "--versions 1.37.0,1.37.1",
+        "--versions=1.36,1.37.0,1.37.1",
+    ],
 )
 def test_a_list_of_versions_gets_the_command_of_a_diff(lab, typed):
     assert lab("diff", *typed.split(), "--json", code=EXIT_USAGE).endswith(" diff 1.37.0 1.37.1 --json")
