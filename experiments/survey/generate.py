@@ -1,15 +1,22 @@
-"""Write manifests/pods.yaml: `python experiments/survey/generate.py`.
+"""Write the survey's manifests. In the root of the clone, run `python -m experiments.survey.generate`.
 
-A pod is named after its container's resources, its pod-level resources and its addition, if it has one.
+A pod of the grid is named after its container's resources, its pod-level resources and its addition, if it has one.
 """
 
 from itertools import product
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import yaml
 
-HEADER = "# Written by ../generate.py. Do not edit.\n"
+from lab.manifest.workloads import drop_nulls
+from tests.helpers.pod_samples import RUNTIME_CLASSES, sample_pod_level_spec, sample_spec
+
+FOLDER = Path(__file__).parent
+HEADER = "# Written by {}generate.py. Do not edit.\n"
+SAMPLES = {"resources": (sample_spec, 50), "pod-resources": (sample_pod_level_spec, 50)}
+"""The generators of pods on both sides of the rules for resources, and how many pods each gives."""
 SMALL = {"cpu": "60m", "memory": "32Mi"}
 MEDIUM = {"cpu": "120m", "memory": "64Mi"}
 LARGE = {"cpu": "500m", "memory": "128Mi"}
@@ -46,14 +53,36 @@ def build_pod(container_level: str, pod_level: str, addition: str = "") -> dict[
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {**spec, "containers": [container]}}
 
 
-def render() -> str:
+def build_grid() -> list[dict[str, Any]]:
     """Return every combination of the two levels, and every addition with and without a pod-level block."""
     combinations: list[tuple[str, ...]] = [*product(CONTAINER_LEVEL, POD_LEVEL)]
     combinations += product(["requests"], ["absent", "limits"], ADDITIONS)
     # The API server rejects a container's limit that exceeds the pod's.
     combinations.remove(("range", "equal"))
-    pods = [build_pod(*combination) for combination in combinations]
-    return HEADER + yaml.dump_all(pods, Dumper=_Dumper, sort_keys=False, default_flow_style=None)
+    return [build_pod(*combination) for combination in combinations]
+
+
+def build_dry_runs() -> list[dict[str, Any]]:
+    """Return the pods of fields.yaml, and the first pods of each generator."""
+    specs = {}
+    for name, fields in yaml.safe_load((FOLDER / "fields.yaml").read_text(encoding="utf-8")).items():
+        container = {"name": "app", "image": "app", **fields.pop("container", {})}
+        specs[name] = {"containers": [container], **fields}
+    for prefix, (sample, number) in SAMPLES.items():
+        random = Random(0)
+        specs |= {f"{prefix}-{index:02}": drop_nulls(sample(random)) for index in range(1, number + 1)}
+    pods = []
+    for name, spec in specs.items():
+        # The volume of the token would be half of every response.
+        spec = {"automountServiceAccountToken": False, **spec}
+        pods.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    return pods
+
+
+def write(name: str, objects: list[dict[str, Any]]) -> None:
+    """Write a file of the experiment."""
+    text = yaml.dump_all(objects, Dumper=_Dumper, sort_keys=False, default_flow_style=None)
+    (FOLDER / name).write_text(HEADER.format("../" * name.count("/")) + text, encoding="utf-8")
 
 
 class _Dumper(yaml.SafeDumper):
@@ -62,4 +91,6 @@ class _Dumper(yaml.SafeDumper):
 
 
 if __name__ == "__main__":
-    Path(__file__).with_name("manifests").joinpath("pods.yaml").write_text(render(), encoding="utf-8")
+    write("manifests/pods.yaml", build_grid())
+    write("manifests/runtime-classes.yaml", RUNTIME_CLASSES)
+    write("dry-runs.yaml", build_dry_runs())

@@ -151,7 +151,7 @@ class Experiment:
         if reserved := cases.keys() & HELPERS:
             raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
         for stage, settings in file.stages.items():
-            _check_watch_keys(stage, converted["stages"][stage])
+            _check_own_keys(stage, converted["stages"][stage])
             _check_case_names(stage, settings, cases)
         templates = _load_templates(folder, data.get("defaults", {}))
         built_in = {name: decode_case(name, table) for name, table in (HELPERS | helpers).items()}
@@ -441,10 +441,10 @@ def _build_cases(manifests: Manifests) -> dict[str, Case]:
     return cases
 
 
-def _check_watch_keys(stage: str, table: JSON) -> None:
-    keys = table.keys() & {"duration_s", "sequential"}
-    if keys and stage != "watch":
-        raise UsageError(f"stages.{stage}.{min(keys)}: only the watch stage has this key; remove it")
+def _check_own_keys(stage: str, table: JSON) -> None:
+    for key, owner in {"duration_s": "watch", "manifest": "dry-run", "sequential": "watch"}.items():
+        if key in table and stage != owner:
+            raise UsageError(f"stages.{stage}.{key}: only the {owner} stage has this key; remove it")
 
 
 def _check_case_names(stage: str, settings: StageSettings, cases: Mapping[str, Case]) -> None:

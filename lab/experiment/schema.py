@@ -202,6 +202,7 @@ class StageSettings(TomlTable, frozen=True):
     compare: Names | None = None
     neighbour: str | None = None
     files: Names | None = None
+    manifest: str | None = None
     duration_s: Annotated[float, Meta(ge=1, le=86400, description="a number of seconds from 1 to 86400")] = 30.0
     sequential: bool = False
 

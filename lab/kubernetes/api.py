@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any, Self
 
@@ -13,6 +14,7 @@ from urllib3.util import Retry
 
 from lab.core.formatting import keep_end
 from lab.core.model import CommandError
+from lab.nodes.host import Completed
 
 _PATHS = {
     "Namespace": "api/v1/namespaces",
@@ -25,6 +27,7 @@ _PATHS = {
 _KINDS = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
 _APPLY_QUERY = "fieldManager=kubectl&force=true&fieldValidation=Strict"
 _TIMEOUT_S = 60.0
+_WARNING = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
 
 
 class Api:
@@ -86,20 +89,55 @@ class Api:
             self._request("PATCH", f"{collection}/{metadata['name']}?{_APPLY_QUERY}", document)
         return True
 
+    def post(self, path: str, body: Any) -> Completed:
+        """Emulate ``kubectl create --raw``, which prints warnings and a rejection on standard error."""
+        response = self._send("POST", path, body, _TIMEOUT_S)
+        lines = [f"Warning: {text}" for text in _list_warnings(response)]
+        if not response.ok:
+            lines += _describe_rejection(response)
+        return Completed(
+            exit_status=0 if response.ok else 1,
+            stdout=response.text if response.ok else "",
+            stderr="".join(f"{line}\n" for line in lines),
+            seconds=response.elapsed.total_seconds(),
+        )
+
     def _request(self, method: str, path: str, body: Any = None, timeout_s: float = _TIMEOUT_S) -> str:
+        response = self._send(method, path, body, timeout_s)
+        if not response.ok:
+            raise CommandError(_extract_message(response))
+        return response.text
+
+    def _send(self, method: str, path: str, body: Any, timeout_s: float) -> requests.Response:
         url = f"{self._url}/{path.lstrip('/')}"
         headers = {}
         data = None
         if body is not None:
-            headers["Content-Type"] = "application/apply-patch+yaml"
+            headers["Content-Type"] = "application/apply-patch+yaml" if method == "PATCH" else "application/json"
             data = json.dumps(body)
         try:
-            response = self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
+            return self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
         except requests.RequestException as error:
             raise CommandError(f"cannot reach the API server: {error}") from error
-        if not response.ok:
-            raise CommandError(_extract_message(response))
-        return response.text
+
+
+def _list_warnings(response: requests.Response) -> list[str]:
+    """Each header has the form ``299 - "text"``, and requests joins them with commas."""
+    quoted = _WARNING.findall(response.headers.get("Warning", ""))
+    return [re.sub(r"\\(.)", r"\1", text) for text in quoted]
+
+
+def _describe_rejection(response: requests.Response) -> list[str]:
+    """Return kubectl's lines for a Status. It lists the causes of an invalid object."""
+    try:
+        status = response.json()
+        if status["reason"] != "Invalid":
+            return [f"Error from server ({status['reason']}): {status['message']}"]
+        details = status["details"]
+        causes = dict.fromkeys(f"* {cause['field']}: {cause['message']}" for cause in details["causes"])
+        return [f'The {details["kind"]} "{details["name"]}" is invalid: ', *causes]
+    except (ValueError, LookupError, TypeError):
+        return [f"Error from server: {_extract_message(response)}"]
 
 
 def _extract_message(response: requests.Response) -> str:

@@ -73,6 +73,12 @@ class Kubectl:
             args.append("--dry-run=server")
         return self.call(*args, "-o", "name", stdin=manifest, check=check, repeatable=dry_run)
 
+    def post(self, path: str, obj: JSON) -> Completed:
+        """Send a request that stores nothing, such as a dry run, and return the response as kubectl prints it."""
+        if self.api:
+            return self.api.post(path, obj)
+        return self.call("create", "--raw", path, "-f", "-", stdin=json.dumps(obj), check=False, repeatable=True)
+
     def wait_ready(self, since: str, deadline: Deadline, observe: Callable[[Status], None]) -> None:
         """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock.
 

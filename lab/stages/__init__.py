@@ -7,7 +7,7 @@ from importlib import import_module
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.stages import kernel, qos_class, quota
+from lab.stages import dry_run, kernel, qos_class, quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import stage as cpu
 from lab.stages.eviction import stage as eviction
@@ -28,7 +28,7 @@ class _Registry(Mapping[str, Stage]):
     """All stages by name. A stage for workloads is imported when it is first looked up."""
 
     def __init__(self) -> None:
-        self.loaded = {stage.name: stage for stage in STAGES}
+        self.loaded = {stage.name: stage for stage in (*STAGES, dry_run.STAGE)}
         self._names = (*self.loaded, *WORKLOAD_STAGES)
 
     def __getitem__(self, name: str) -> Stage:

@@ -85,6 +85,7 @@ EDITS = {
     "stages.compare": edit("cpu", "stages.cpu.compare", ["plain", "web"]),
     "stages.neighbour": edit("cpu", "stages.cpu.neighbour", "plain"),
     "stages.files": edit("kernel", "stages.kernel.files", "cpuset.cpus"),
+    "stages.manifest": edit("dry-run", "stages.dry-run.manifest", "dry-runs.yaml"),
     "stages.duration_s": edit("watch", "stages.watch.duration_s", 5, REAL_IMAGES),
     "stages.sequential": edit("watch", "stages.watch.sequential", True, REAL_IMAGES),
     "steps.name": edit_step("apply", "name", "other"),
@@ -159,6 +160,7 @@ def make_lab(folder, data):
         return [SimpleNamespace(reference=reference, digest=str(archive)) for reference, archive in sources.items()]
 
     (folder / "program").touch(mode=0o755)
+    (folder / "dry-runs.yaml").write_text("{apiVersion: v1, kind: Pod, metadata: {name: web}}")
     cases = {"web": Case(name="web", spec=POD)}
     for name in ("one", "two"):
         cases[name] = Case(template="", objects=({"kind": "ConfigMap", "metadata": {"name": name}},))

@@ -244,11 +244,16 @@ def _extract_resources(pod: JSON) -> JSON:
 
 def format_rejection(text: str) -> str:
     """Return the reason in kubectl's error output, on one line."""
+    return "; ".join(list_reasons(text))
+
+
+def list_reasons(text: str) -> list[str]:
+    """Return the reasons in kubectl's error output."""
     lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
     message = "\n".join(line for line in lines if line)
-    reason = _SUBJECT.sub("", message)
+    reasons = _SUBJECT.sub("", message)
     # kubectl lists several reasons as bullets, each at the start of a line.
-    return reason.removeprefix("* ").replace("\n* ", "; ").replace("\n", " ")
+    return [reason.replace("\n", " ") for reason in reasons.removeprefix("* ").split("\n* ")]
 
 
 def format_claim_rejection(template: str, text: str) -> str:

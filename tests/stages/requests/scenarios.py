@@ -82,6 +82,12 @@ SCENARIOS = {
     "kernel-files": Scenario(stage="kernel", cases='stages.kernel.files = ["cpuset.cpus", "pids.max"]'),
     "kernel-writes": Scenario(stage="kernel", cases="cases.web.write_mib = 1"),
     "quota": Scenario(stage="quota"),
+    "dry-run": Scenario(
+        stage="dry-run",
+        cases='stages.dry-run.manifest = "dry-runs.yaml"',
+        manifests={"web.yaml": WEB, "../dry-runs.yaml": f"{WEB}---{WEB.replace('web', 'other')}"},
+        events={0: lambda cluster: cluster.rejected_pods.add("other")},
+    ),
     "cpu": Scenario(stage="cpu", cases="cases.plain = {}"),
     "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
     "eviction-priority": Scenario(

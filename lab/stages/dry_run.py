@@ -1,0 +1,116 @@
+"""The dry-run stage: submit pods to the API server exactly as they are written, and store its whole responses.
+
+No pod is created, so they may be invalid, and may have fields that a version does not know yet.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+
+from lab.core.model import ParseError, Raw, canonical_json
+from lab.experiment import NAMESPACE, Experiment
+from lab.experiment.dry_runs import STAGE_NAME, read_pods
+from lab.kubernetes.kubectl import require_response
+from lab.stages.common.admission import format_rejection
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Setup, Stage
+from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
+from lab.stages.common.tables import Entry, Labels, Table
+
+FILE = "dry-runs.jsonl"
+PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
+"""A field that a version does not know is then dropped with a warning, like one whose feature gate is off."""
+
+
+def manifests(experiment: Experiment) -> dict[str, str]:
+    """Return the pods as one manifest, and the objects of the stage."""
+    pods = canonical_json(list(read_pods(experiment).values()))
+    return experiment.render_stage(STAGE_NAME) | {f"[stages.{STAGE_NAME}]": pods}
+
+
+def validate(setup: Setup) -> None:
+    """Raise UsageError unless the stage has pods."""
+    read_pods(setup.experiment, required=True)
+
+
+def collect(ctx: StageContext) -> None:
+    """Apply the objects of the stage, and submit every pod."""
+    ctx.apply_objects(STAGE_NAME)
+    lines = []
+    for name, pod in read_pods(ctx.experiment).items():
+        response = require_response(ctx.kubectl.post(PATH, pod))
+        lines.append(json.dumps({"pod": name, **asdict(response)}) + "\n")
+    ctx.save(FILE, "".join(lines))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DryRun:
+    """The response to one pod: its QoS class if it was accepted, and otherwise the ``message``."""
+
+    is_accepted: bool
+    qos: str
+    message: str
+    source: str
+
+
+def parse(raw: Raw) -> Mapping[str, DryRun]:
+    """Return the responses by the name of the pod."""
+    dry_runs = {}
+    for number, line in enumerate(raw[FILE].splitlines(), start=1):
+        record = json.loads(line)
+        is_accepted = record["exit_status"] == 0
+        dry_runs[record["pod"]] = DryRun(
+            is_accepted=is_accepted,
+            qos=json.loads(record["stdout"])["status"]["qosClass"] if is_accepted else "",
+            message="" if is_accepted else format_rejection(record["stderr"]),
+            source=f"{FILE}:{number}",
+        )
+    if not dry_runs:
+        raise ParseError(f"{FILE} has no response", raw[FILE])
+    return dry_runs
+
+
+def _locate(dry_run: DryRun) -> str:
+    return dry_run.source
+
+
+# `lab diff` compares the whole responses, which these values only summarise.
+POD = Record[DryRun](
+    [
+        Field("answer", lambda pod: "admitted" if pod.is_accepted else "refused", _locate, rule=NOT_COMPARED),
+        Field("status_class", lambda pod: pod.qos, _locate, quantity="class", rule=NOT_COMPARED),
+        Field("message", lambda pod: pod.message, _locate, rule=NOT_COMPARED),
+    ],
+    locate=locate_pod,
+)
+RECORD = Record[Mapping[str, DryRun]]([Collection("pods", POD, lambda dry_runs: dry_runs, "submitted pod")])
+
+
+def tables(dry_runs: Mapping[str, DryRun], labels: Labels) -> list[Table]:
+    """Return the number of each answer, and the answer to every pod that some version refuses."""
+    accepted = sum(pod.is_accepted for pod in dry_runs.values())
+    counts = [Entry(("admitted",), str(accepted)), Entry(("refused",), str(len(dry_runs) - accepted))]
+    answers = []
+    for name, pod in dry_runs.items():
+        answers.append(Entry((name,), "admitted" if pod.is_accepted else "refused", is_default=pod.is_accepted))
+    return [Table(("Pods",), counts), Table(("Pod",), answers, "details")]
+
+
+STAGE = Stage(
+    name=STAGE_NAME,
+    measures_time=False,
+    title="Dry runs: what the API server makes of each pod",
+    version=1,
+    scripts=("node_facts.sh",),
+    pods=lambda experiment: (),
+    manifests=manifests,
+    validate=validate,
+    seconds=lambda experiment, options: 5.0,
+    collect=collect,
+    parse=parse,
+    record=RECORD,
+    tables=tables,
+    notes=lambda dry_runs, labels: [],
+)
