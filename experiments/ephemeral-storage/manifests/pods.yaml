@@ -42,3 +42,20 @@ spec:
     - name: app
       resources: {limits: {ephemeral-storage: 10Mi}}
       volumeMounts: [{name: scratch, mountPath: /scratch}]
+---
+# As above, the pod's total of 110Mi is not exceeded.
+apiVersion: v1
+kind: Pod
+metadata: {name: sidecar-limit}
+spec:
+  initContainers:
+    - {name: sidecar, restartPolicy: Always, resources: {limits: {ephemeral-storage: 10Mi}}}
+  containers:
+    - {name: app, resources: {limits: {ephemeral-storage: 100Mi}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: witness}
+spec:
+  containers:
+    - {name: app, resources: {limits: {ephemeral-storage: 10Mi}}}
