@@ -9,7 +9,8 @@ import json
 import time
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -18,10 +19,14 @@ import pytest
 import requests
 import yaml
 
+from lab.answers.differences import compare_answers
+from lab.answers.documents import read_answers
 from lab.core.model import Cell, Gate
+from lab.experiment import Experiment, dry_runs
 from lab.experiment.cases import Case
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
+from lab.kubernetes.api import Api
 from lab.kubernetes.gates import resolve_gates
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.releases import Releases
@@ -33,12 +38,13 @@ from lab.nodes.local import processes
 from lab.rules import qos
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.validation import find_validation_errors
+from lab.stages import dry_run
 from lab.tools.rules.overhead import apply_overhead
 from lab.tools.rules.resource_errors import find_resource_errors
 from lab.tools.rules.versions import CHECKED_MINORS
 from lab.tools.why.advice import apply_changes
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
-from tests.conftest import NEWEST, has_version, require_version
+from tests.conftest import NEWEST, ROOT, has_version, require_version
 from tests.helpers import pod_shapes
 from tests.helpers.manifests import parse_workloads
 from tests.helpers.pod_samples import (
@@ -443,3 +449,65 @@ def test_every_field_of_the_schema_is_kept_or_reported_as_substituted(server):
     assert not result.errors
     assert changed == set().union(*result.changes.values())
     assert not changed & {"resizePolicy", "restartPolicy", "overhead", "tolerations", "priority"}
+
+
+NEWEST_SERVER = pytest.mark.parametrize("server", [(0, "v1.38.0-rc.0")], indirect=True, ids=["newest"])
+CORE = "io.k8s.api.core.v1."
+PARTLY_SET = {f"{CORE}Volume", f"{CORE}EphemeralContainer"}
+"""Volume plugins need only a few, and no pod can be created with an ephemeral container."""
+
+
+def find_type(schema):
+    schema = schema.get("items", schema)
+    return schema.get("allOf", [schema])[0].get("$ref", "").rpartition("/")[2]
+
+
+def list_set_fields(value, name, schemas):
+    """Yield the type and name of every field in a value."""
+    if isinstance(value, list):
+        for item in value:
+            yield from list_set_fields(item, name, schemas)
+    elif isinstance(value, dict) and "properties" in schemas.get(name, {}):
+        for key, child in value.items():
+            yield name, key
+            yield from list_set_fields(child, find_type(schemas[name]["properties"].get(key, {})), schemas)
+
+
+def read_survey_pods():
+    return dry_runs.read_pods(Experiment.load(ROOT / "experiments/survey")).values()
+
+
+@NEWEST_SERVER
+def test_the_survey_sets_every_field_of_the_pod_api(server):
+    schemas = server.session.get(f"{server.url}/openapi/v3/api/v1", timeout=PATIENCE_S).json()["components"]["schemas"]
+    parents = {f"{CORE}PodSpec", f"{CORE}Container"}
+    children = {find_type(field) for name in parents for field in schemas[name]["properties"].values()}
+    types = (parents | children) - PARTLY_SET - {""}
+    wanted = {(name, key) for name in types for key in schemas[name].get("properties", ())}
+    found = {field for pod in read_survey_pods() for field in list_set_fields(pod["spec"], f"{CORE}PodSpec", schemas)}
+
+    assert len(wanted) > 100
+    assert sorted(wanted - found) == [], "no pod sets these: add them to experiments/survey/fields.yaml"
+    assert sorted((name, key) for name, key in found if key not in schemas[name]["properties"]) == []
+
+
+@NEWEST_SERVER
+def test_the_client_reports_a_dry_run_as_kubectl_does(server):
+    server.make_namespace("lab")
+    container = {"name": "app", "image": "app"}
+    specs = [
+        {"containers": [container], "unknown": 1, "nodeSelector": {"beta.kubernetes.io/os": "linux"}},
+        {"containers": [container], "restartPolicy": "Sometimes"},
+        {"containers": [container], "restartPolicy": "Sometimes", "dnsPolicy": "Other"},
+        {"containers": [container], "priorityClassName": "absent"},
+        {"containers": "app"},
+    ]
+    with Api(server.url, Path(server.kubectl.kubeconfig).parent) as api:
+        for spec in specs:
+            responses = [
+                replace(server.kubectl, api=client).post(dry_run.PATH, manifest(spec)) for client in (api, None)
+            ]
+            first, second = ({dry_run.FILE: json.dumps({"pod": "a", **asdict(response)})} for response in responses)
+
+            assert responses[0].stderr
+            assert compare_answers(read_answers(first), read_answers(second)) == []
