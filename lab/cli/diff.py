@@ -36,15 +36,15 @@ def diff(
         typer.Option("--output", "-o", metavar="FORMAT", help="markdown, json or html."),
     ] = None,
     as_json: console.JsonOption = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="List every difference, and every pod.")] = False,
 ) -> None:
     """Compare two versions, two sets of results, or results and published numbers."""
-    from rich.markdown import Markdown
-
     from lab.cli.reader import open_results
     from lab.report import diff as comparison
-    from lab.report import page
+    from lab.report import diff_markdown, page
     from lab.report.side_names import load_sides
     from lab.results.store import Store
+    from lab.terminal.markdown import show_markdown
 
     reader, store = open_results(folder, results)
     experiment = reader.experiment
@@ -66,9 +66,10 @@ def diff(
     if as_json or output == "json":
         console.show_json(differences.as_json())
         return
-    text = comparison.render(differences, experiment.labels)
+    is_brief = output is None and not (verbose or console.is_verbose())
+    text = diff_markdown.render(differences, experiment.labels, is_brief=is_brief)
     if output is None:
-        console.output().print(Markdown(text))
+        show_markdown(text)
     elif output == "html":
         sys.stdout.write(page.render_markdown(differences.summarize(), text))
     else:

@@ -5,22 +5,22 @@ Each side is a set of stored attempts or a TOML file of published values, like `
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from statistics import median
 from typing import NamedTuple
 
-from lab.core.formatting import count
-from lab.core.markdown import bullets, escape, protect, table
+from lab.answers.differences import Difference, Impact, compare_answers, list_common
+from lab.answers.documents import read_answers
+from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.report.analysis import format_value
 from lab.report.cell_pairs import Pair, drop_shared, has_only_shared, label_pairs, list_shared, pair_cells
-from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
-from lab.report.versions import REFERENCE
+from lab.report.sides import CellResults, Description, EffectValue, Key, Point, Side, parse_point
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.results.reading import Reading
-from lab.stages.common.declarations import EXACT, SAMPLED, Rule
+from lab.stages.common.declarations import EXACT, SAMPLED, SETTING, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
 SLIGHT = 0.1
@@ -40,11 +40,36 @@ class Quantity:
     rule: Rule = EXACT
     reference: tuple[bool, bool] = (False, False)
     """For each side, whether the value came with the lab."""
+    description: Description = field(default=Description(), compare=False)
+    """Its source is in the attempt of the second side."""
+    answer: Difference | None = None
+    """Set if it is a path in the cluster's answers, and not a value that the stage declares."""
+
+    @property
+    def subject(self) -> str:
+        """What it has in common with the same quantity of other pods, containers and steps."""
+        return self.description.subject or self.key[2]
+
+    @property
+    def impact(self) -> Impact:
+        """What a change of it does to a pod. Settings and samples are its resources; the rest is what became of it."""
+        if self.answer:
+            return self.answer.impact
+        if self.rule.is_response:
+            return Impact.REJECTION
+        return Impact.RESOURCES if self.rule.is_setting or self.rule.is_sampled else Impact.FAILURE
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether timing may have decided it: it is no setting, and a side has measured it only once."""
+        return not self.rule.is_setting and min(len(self.a), len(self.b)) == 1
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
         stage, pod, quantity = self.key
         return {
+            "impact": self.impact.name.lower(),
+            "timed": self.is_timed,
             "stage": stage,
             "pod": pod,
             "quantity": quantity,
@@ -89,18 +114,34 @@ class _Values(NamedTuple):
     reference: tuple[bool, bool]
 
 
+@dataclass(slots=True, kw_only=True)
+class ComparedAnswers:
+    """How many whole answers of the cluster were compared, their differences, and the files that cannot be read."""
+
+    total: int = 0
+    differing: int = 0
+    """Of those, the answers with a difference that timing cannot explain, or that decides whether a pod fails."""
+    rows: list[Quantity] = field(default_factory=list)
+    unreadable: list[str] = field(default_factory=list)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Diff:
-    """The result of a comparison."""
+    """The result of a comparison. ``rows`` has the values that the stages declare."""
 
     a: Side
     b: Side
     effects: Sequence[EffectPair]
     rows: Sequence[Quantity]
     contrast: Contrast
+    answers: ComparedAnswers = field(default_factory=ComparedAnswers)
     shared: Sequence[Reading] = ()
     """The attempts that are on both sides. They are left out, unless both sides are the same in all."""
     is_with_itself: bool = False
+
+    def list_changes(self) -> list[Quantity]:
+        """Return the declared values that changed, and the differences in the answers."""
+        return [*(row for row in self.rows if row.change == "changed"), *self.answers.rows]
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -113,14 +154,16 @@ class Diff:
         own = self._drop_fillers()
         missing = own.count("missing")
         total = sum(len(row.versions) for row in own.rows) - missing
-        parts = []
-        if own.effects:
-            parts.append(own._summarize_effects())
+        parts = self._summarize_breaks()
+        if own.effects and (effects := own._summarize_effects(has_breaks=bool(parts))):
+            parts.append(effects)
         parts.append(f"{own.count('changed')} of {total} values changed")
         if missing:
             parts.append(f"{missing} were measured on one side only")
         if fillers := sum(len(row.versions) for row in self.rows) - total - missing:
             parts.append(f"{fillers} more involve the reference")
+        if self.answers.differing:
+            parts.append(f"{self.answers.differing} of the cluster's {count(self.answers.total, 'answer')} changed")
         return f"From {self.a.title} to {self.b.title}: {'; '.join(parts)}"
 
     def _drop_fillers(self) -> Diff:
@@ -130,11 +173,20 @@ class Diff:
         effects = [pair for pair in self.effects if not _is_filler((pair.a.is_reference, pair.b.is_reference), whole)]
         return replace(self, rows=rows, effects=effects)
 
-    def _summarize_effects(self) -> str:
+    def _summarize_breaks(self) -> list[str]:
+        """Count the pods that only the second side rejects or ends."""
+        pods = [(row.impact, row.key[1]) for row in self.answers.rows if row.answer and row.answer.is_breaking]
+        verbs = {Impact.REJECTION: "rejected", Impact.FAILURE: "evicted or ended"}
+        by_impact = group_pairs(sorted(set(pods)))
+        return [f"{count(len(names), 'pod')} newly {verbs[impact]}" for impact, names in by_impact.items()]
+
+    def _summarize_effects(self, *, has_breaks: bool) -> str:
+        """The effects are only those that claims declare, so they cannot say that nothing is worse beside a break."""
         transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
-        better = transitions.count((False, True)) or "nothing"
-        worse = transitions.count((True, False)) or "nothing"
-        return f"{better} better, {worse} worse"
+        numbers = {"better": transitions.count((False, True)), "worse": transitions.count((True, False))}
+        return ", ".join(
+            f"{number or 'nothing'} {word}" for word, number in numbers.items() if number or not has_breaks
+        )
 
     def list_origins(self) -> list[str]:
         """Return sentences that say who measured each side, when and where."""
@@ -166,6 +218,9 @@ class Diff:
             "warnings": self.contrast.warnings,
             "effects": [effect.as_json() for effect in self.effects],
             "values": [row.as_json() for row in self.rows],
+            "answers": [row.as_json() for row in self.answers.rows],
+            "answers_compared": self.answers.total,
+            "unreadable_files": self.answers.unreadable,
         }
 
 
@@ -191,9 +246,47 @@ def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
         effects=_pair_effects(pairs, labels),
         rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
         contrast=_contrast_sides(a, b, pairs, experiment),
+        answers=_compare_answers(pairs, labels),
         shared=shared,
         is_with_itself=is_with_itself,
     )
+
+
+def _compare_answers(pairs: Sequence[Pair], labels: Sequence[str]) -> ComparedAnswers:
+    compared = ComparedAnswers()
+    for (left, right), label in zip(pairs, labels, strict=True):
+        for stage in [stage for stage in left.attempts if stage in right.attempts]:
+            attempts = (left.attempts[stage], right.attempts[stage])
+            if all(attempt.observation is not None for attempt in attempts):
+                _add_answers(compared, *attempts, label)
+    return compared
+
+
+def _add_answers(compared: ComparedAnswers, first: Reading, second: Reading, label: str) -> None:
+    old = read_answers(first.raw())
+    new = read_answers(second.raw())
+    differences = compare_answers(old, new)
+    compared.total += len(list_common(old, new))
+    counted = [entry for entry in differences if not entry.is_timed or entry.impact is not Impact.REPORT]
+    compared.differing += len({entry.request for entry in counted})
+    for attempt, answers in ((first, old), (second, new)):
+        compared.unreadable += [f"{attempt.place}/raw/{file}" for file in answers.unreadable]
+    for difference in differences:
+        request = difference.request
+        name = f"{difference.path} ({request.source})"
+        row = Quantity(
+            key=(second.stage, request.pod, f"{request.moment}: {name}" if request.moment else name),
+            unit="",
+            a=(difference.a,),
+            b=(difference.b,),
+            versions=(label,),
+            change="changed",
+            rule=EXACT if difference.is_timed else SETTING,
+            reference=(first.is_reference, second.is_reference),
+            description=Description(difference.subject, difference.file),
+            answer=difference,
+        )
+        compared.rows.append(row)
 
 
 def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPair]:
@@ -208,12 +301,14 @@ def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPa
 def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
     """Return a row per quantity, which the versions with the same values share."""
     merged: dict[_Values, list[str]] = {}
+    descriptions: dict[Key, Description] = {}
     for (left, right), label in zip(pairs, labels, strict=True):
         # Published values are a selection, so only there is an absent value no difference.
         if a.is_published or b.is_published:
             keys = left.points.keys() & right.points.keys()
         else:
             keys = left.points.keys() | right.points.keys()
+        descriptions |= {**left.descriptions, **right.descriptions}
         for key in keys:
             merged.setdefault(_pair_values(key, left, right), []).append(label)
     rows = []
@@ -227,6 +322,7 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
             change=classify_change(values.a, values.b, values.rule, values.unit),
             rule=values.rule,
             reference=values.reference,
+            description=descriptions.get(values.key, Description()),
         )
         rows.append(row)
     positions = _number_keys([*a.cells, *b.cells])
@@ -317,15 +413,24 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
     return "slight" if is_single_timing else "changed"
 
 
-def is_same_change(first: Quantity, second: Quantity) -> bool:
-    """Return whether two measurements of a changed quantity agree.
+def add_measurement(first: Quantity, second: Quantity) -> Quantity | None:
+    """Return a changed quantity with the points of a further measurement, or None if its sides then overlap.
 
-    An exact value must have the same two values again. A sample that fell from 0.6 to 0.1 and then from 0.5 to 0.2 also
-    agrees, because it has changed even if both measurements count as repetitions.
+    A count that rose from 4 to 6 and then from 4 to 7 has changed, and so has a sample that fell from 0.6 to 0.1 and
+    then from 0.5 to 0.2. A setting follows from the request, so it must have the same two values again.
     """
-    if first.rule.is_sampled and _get_numbers([*first.a, *first.b]):
-        return classify_change(first.a + second.a, first.b + second.b, first.rule, first.unit) == "changed"
-    return set(first.a) == set(second.a) and set(first.b) == set(second.b)
+    merged = replace(first, a=first.a + second.a, b=first.b + second.b)
+    left = _get_numbers(merged.a)
+    right = _get_numbers(merged.b)
+    if first.rule.is_sampled and left and right:
+        is_change = classify_change(left, right, first.rule, first.unit) == "changed"
+    elif first.rule.is_setting:
+        is_change = set(first.a) == set(second.a) and set(first.b) == set(second.b)
+    elif left and right:
+        is_change = not _do_ranges_overlap(left, right)
+    else:
+        is_change = set(merged.a).isdisjoint(merged.b)
+    return merged if is_change else None
 
 
 def _do_ranges_overlap(left: Sequence[float], right: Sequence[float]) -> bool:
@@ -344,88 +449,6 @@ def _get_numbers(points: Sequence[Point]) -> list[float]:
     """Return the points if all are numbers, otherwise an empty list."""
     numbers = [point for point in points if not isinstance(point, str)]
     return numbers if len(numbers) == len(points) else []
-
-
-def render(diff: Diff, labels: Mapping[str, str]) -> str:
-    """Render the diff as Markdown. ``labels`` maps pod names to display names."""
-    effects = []
-    for effect in diff.effects:
-        if effect.a.format() != effect.b.format():
-            old = _mark(effect.a.format(), diff.a, effect.a.is_reference)
-            new = _mark(effect.b.format(), diff.b, effect.b.is_reference)
-            effects.append([effect.label, effect.version, old, new])
-    paragraphs = [f"## {escape(diff.summarize())}", *map(escape, diff.list_origins())]
-    paragraphs.append(_format_table(diff, ["What happens"], effects))
-    if inputs := diff.contrast.list_differences():
-        names = escape(", ".join(inputs))
-        paragraphs.append(f"These inputs differ and may affect the results: {names}.")
-    paragraphs += [escape(f"Warning: {text}.") for text in (*diff.contrast.disturbances, *diff.contrast.warnings)]
-    for stage, rows in _collect_changed_rows(diff, labels).items():
-        paragraphs += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
-    if missing := [row for row in diff.rows if row.change == "missing"]:
-        lines = _describe_missing(diff, missing, labels)
-        paragraphs += ["### Measured on one side only", bullets(lines)]
-    same = count(diff.count("same"), "value")
-    slight = count(diff.count("slight"), "measurement")
-    paragraphs.append(f"The same on both sides: {same}. Within {SLIGHT:.0%} or within run-to-run variation: {slight}.")
-    return "\n\n".join(paragraph for paragraph in paragraphs if paragraph) + "\n"
-
-
-def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, list[list[str]]]:
-    by_stage: dict[str, list[list[str]]] = {}
-    for row in diff.rows:
-        if row.change != "changed":
-            continue
-        stage, pod, quantity = row.key
-        texts = [
-            _get_owner(pod, labels),
-            quantity,
-            ", ".join(row.versions),
-            _mark(format_points(row.a, row.unit), diff.a, row.reference[0]),
-            _mark(format_points(row.b, row.unit), diff.b, row.reference[1]),
-        ]
-        by_stage.setdefault(stage, []).append(texts)
-    return by_stage
-
-
-def _mark(text: str, side: Side, is_reference: bool) -> str:
-    """Mark a value of the reference, unless the header of its column does."""
-    return protect(f"{text} {REFERENCE}" if is_reference and not side.is_reference else text)
-
-
-def _get_owner(pod: str, labels: Mapping[str, str]) -> str:
-    return labels.get(pod, pod) or "node"
-
-
-def _describe_missing(diff: Diff, rows: Sequence[Quantity], labels: Mapping[str, str]) -> list[str]:
-    """Return a line for every stage and side, with the pods that lack values there."""
-    pods: dict[tuple[str, str], dict[str, list[str]]] = {}
-    for row in rows:
-        stage, pod, quantity = row.key
-        side = diff.b.name if row.a else diff.a.name
-        by_pod = pods.setdefault((stage, side), {})
-        by_pod.setdefault(_get_owner(pod, labels), []).append(quantity)
-    lines = []
-    for (stage, side), by_pod in pods.items():
-        parts = [_describe_quantities(pod, quantities) for pod, quantities in by_pod.items()]
-        lines.append(f"{stage}, missing in {side}: {', '.join(parts)}")
-    return lines
-
-
-def _describe_quantities(pod: str, quantities: Sequence[str]) -> str:
-    if len(quantities) == 1:
-        return f"{pod} ({quantities[0]})"
-    return f"{pod} ({len(quantities)} values)"
-
-
-def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]]) -> str:
-    """Format a table that ends with the version and both sides. Omit the version column if it is empty."""
-    index = len(headers)
-    names = [diff.a.title, diff.b.title]
-    if any(row[index] for row in rows):
-        return table([*headers, "Version", *names], rows)
-    without_version = [row[:index] + row[index + 1 :] for row in rows]
-    return table([*headers, *names], without_version)
 
 
 def format_points(points: Sequence[Point], unit: str) -> str:

@@ -39,6 +39,13 @@ class EffectValue(NamedTuple):
         return SIGNS[self.good] + self.text
 
 
+class Description(NamedTuple):
+    """The ``subject`` and ``source`` of a :class:`lab.stages.common.declarations.Value`."""
+
+    subject: str = ""
+    source: str = ""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CellResults:
     """One side's data points, units and effects for a cell."""
@@ -47,6 +54,7 @@ class CellResults:
     points: Mapping[Key, Sequence[Point]]
     units: Mapping[Key, str] = field(default_factory=dict)
     rules: Mapping[Key, Rule] = field(default_factory=dict)
+    descriptions: Mapping[Key, Description] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
     attempts: Mapping[str, Reading] = field(default_factory=dict)
     """By stage. Published values have none."""
@@ -146,13 +154,15 @@ def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
     points: dict[Key, list[Point]] = {}
     units: dict[Key, str] = {}
     rules: dict[Key, Rule] = {}
+    descriptions: dict[Key, Description] = {}
     measured = values[(values.cell == cell.name) & values.value.notna()]
     for row in measured.to_dict("records"):
         key = (row["stage"], row["pod"], row["quantity"])
         points.setdefault(key, []).append(row["value"])
         units[key] = row["unit"] or units.get(key, "")
         rules[key] = row["rule"]
-    return CellResults(cell=cell, points=points, units=units, rules=rules)
+        descriptions[key] = Description(row["subject"], row["source"])
+    return CellResults(cell=cell, points=points, units=units, rules=rules, descriptions=descriptions)
 
 
 def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, EffectValue]:

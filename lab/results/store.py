@@ -164,12 +164,16 @@ class Store:
         attempts = []
         for folder in folders:
             try:
-                attempts.append(_load(folder))
+                attempts.append(self.load(folder))
             except ResultsError as error:
                 if not reference.is_damaged_reference(folder):
                     raise
                 on_damaged_reference(error)
         return attempts
+
+    def load(self, folder: Path) -> Attempt:
+        """Return the attempt in a folder, or raise ResultsError if it is damaged."""
+        return _load(folder)
 
     def list_remnants(self) -> list[Path]:
         """Return the folders that have the name of an attempt, but none of its files."""

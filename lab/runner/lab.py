@@ -15,9 +15,11 @@ from lab.images.cache import Image
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
+from lab.results.cached import CachedStore
 from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity, identify_plan
-from lab.results.store import Store
+from lab.results.reading import Reading, read
+from lab.results.store import Attempt, Store
 from lab.runner.cores import Cpus, Turns
 from lab.runner.plan import Plan
 from lab.stages.common.contract import Options, Stage
@@ -44,6 +46,12 @@ class Lab:
     spare_cpus: Cpus = frozenset()
     """The CPUs that are left if every node has some of its own."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
+
+    def read(self, attempt: Attempt) -> Reading:
+        """Parse and judge a stored attempt."""
+        if isinstance(self.store, CachedStore):
+            return self.store.read(attempt, self.claims)
+        return read(attempt, self.claims)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""

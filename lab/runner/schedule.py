@@ -12,7 +12,6 @@ from lab.results.choice import choose
 from lab.results.identity import revisions
 from lab.results.identity.compare import Difference, compare
 from lab.results.identity.stored import identify
-from lab.results.reading import read
 from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.lab import Lab
@@ -51,7 +50,7 @@ def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Att
             continue
         if revisions.find_revision(attempt) > revisions.CURRENT:
             continue
-        if read(attempt, lab.claims).is_complete:
+        if lab.read(attempt).is_complete:
             return attempt
     return None
 

@@ -16,7 +16,7 @@ from lab.experiment import Experiment
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Collection, Field, Record, locate_pod
+from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
 from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
@@ -145,7 +145,7 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
 
 
 POD = Record[QuotaAdmission](
-    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota")],
+    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota", rule=RESPONSE)],
     locate=locate_pod,
 )
 RECORD = Record[Answers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])

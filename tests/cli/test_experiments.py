@@ -261,12 +261,12 @@ def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, n
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert f"From {OLD} to {NEW}, 4 of " in closing
+    assert f"From {OLD} to {NEW}, 1 change to pods was confirmed in " in closing
     assert f"Quantity {OLD} {NEW} Pods Example 1 memory.swap.max (pod) max 0 MiB 4 bundled: be Evidence: 1 " in closing
     path, _, line = closing.split()[-1].partition(":")
     record = json.loads(Path(path).read_text().splitlines()[int(line) - 1])
     assert (record["pod"], record["files"]["memory.swap.max"]) == ("be", "0")
-    assert sorted(runs.versions) == [OLD] * 4 + [NEW] * 4
+    assert sorted(runs.versions) == [OLD] * 2 + [NEW] * 2, "each experiment is a repetition of the other"
 
 
 def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, capfd):
@@ -338,7 +338,7 @@ def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
     script(node, runs, {OLD: [set_score(100)] * 2, NEW: [set_score(500), set_score(700)]})
 
     assert check([NEW]) == EXIT_OK
-    assert "oom_score (container) 100 500 1 bundled: emp-burstable" in read_closing(capfd)
+    assert "oom_score (container) 100 500 to 700 1 bundled: emp-burstable" in read_closing(capfd)
 
 
 def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
@@ -365,7 +365,8 @@ def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert f"Values not compared: - {OLD} (repetition) was not measured: bundled (class)" in closing
+    assert f"Values not compared: - {OLD} (repetition 1) was not measured: bundled (class)" in closing
+    assert f"From {OLD} to {NEW}, 1 difference is undecided, and no change was confirmed" in closing
     assert "Undecided: 1 difference in bundled, which a repetition could not measure." in closing
     assert "did not repeat" not in closing
     assert check([NEW]) == EXIT_OK
@@ -388,7 +389,7 @@ def test_values_that_a_starved_node_hid_are_named_although_the_claims_hold(node,
     closing = read_closing(capfd)
     assert f"- a starved node left some values of {NEW} unknown: bundled (class)" in closing
     assert "memory.swap.max (pod) max 0 MiB" in closing
-    assert "(repetition)" not in closing, "it has confirmed all that it had to"
+    assert "(repetition" not in closing, "it has confirmed all that it had to"
 
 
 def test_the_next_start_measures_what_a_starved_node_hid(runs, capfd, monkeypatch):
@@ -435,3 +436,66 @@ def test_the_claims_are_judged_without_the_binaries_of_the_earlier_release(node,
     assert f"Values not compared: - {OLD}: cannot download it" in closing
     assert "no change" not in closing
     assert runs.versions == [NEW]
+
+
+def set_config(**settings):
+    config = json.loads(TEXTS["configz.json"])
+    config["kubeletconfig"] |= settings
+    return TEXTS | {"configz.json": json.dumps(config)}
+
+
+def test_a_new_setting_of_the_kubelet_is_named_in_a_line(node, runs, capfd):
+    runs.before = [lambda: setattr(node, "texts", set_config(newSetting=1) if runs.versions[-1] == NEW else TEXTS)] * 4
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "no change to pods was confirmed" in closing
+    assert "that changed: newSetting (kubelet)." in closing
+    assert closing.endswith(f"lab diff {OLD} {NEW} --experiment . --verbose")
+
+
+def test_the_survey_is_confirmed_and_printed_before_any_other_experiment_starts(experiment, node, runs, capfd):
+    add_experiment(experiment, "survey")
+    node.texts_by_version[NEW] = set_swap("0")
+    printed = []
+    runs.before = [*[lambda: None] * 4, lambda: printed.append(capfd.readouterr().out)]
+
+    assert check([NEW]) == EXIT_OK
+    assert runs.folders == ["experiments/survey", "experiments/survey", "."]
+    assert "memory.swap.max (pod) max 0 MiB 1 survey: emp-burstable" in " ".join(printed[0].split())
+    assert "memory.swap.max (pod) max 0 MiB 2 survey: emp-burstable" in read_closing(capfd)
+
+
+def test_each_stored_attempt_is_read_once(node, runs, monkeypatch):
+    node.texts_by_version[NEW] = set_swap("0")
+    assert check([NEW]) == EXIT_OK
+    parsed = []
+    stage = stages.by_name["class"]
+    counting = replace(stage, parse=lambda raw: parsed.append(raw) or stage.parse(raw))
+    monkeypatch.setitem(stages.by_name.loaded, "class", counting)
+
+    assert check([NEW]) == EXIT_OK
+    assert len(parsed) == len(runs.versions) == 4
+
+
+def test_outdated_baselines_and_repetitions_fail_nothing(experiment, node, runs, capfd):
+    node.texts_by_version[NEW] = set_swap("0")
+    assert check([NEW]) == EXIT_OK
+    Path("manifests/pods.yaml").write_text(POD.replace("64Mi", "96Mi"))
+    experiment.write(CLAIM)
+    capfd.readouterr()
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "memory.swap.max (pod) max 0 MiB" in closing
+    assert "exited with" not in closing
+    assert "refuses to mix" not in closing
+
+
+def test_an_outdated_version_that_nobody_asked_about_is_named(experiment, runs, capfd):
+    main(["run", "--versions", "v1.35.12", "--stages", "class"])
+    Path("manifests/pods.yaml").write_text(POD.replace("64Mi", "96Mi"))
+    experiment.write(CLAIM)
+
+    assert check([NEW]) == EXIT_OK
+    assert read_closing(capfd).endswith("measure the older ones again: - bundled: `lab summary .` has the command")

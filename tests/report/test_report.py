@@ -22,7 +22,7 @@ from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
-from lab.report import ci, diff, export, page, pictures, summary, terminal
+from lab.report import ci, diff, diff_markdown, export, page, pictures, summary, terminal
 from lab.report.analysis import Analysis, build_analyses, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
@@ -370,7 +370,7 @@ def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected)
 def test_a_diff_starts_with_a_summary_of_effects():
     analyses = [build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: analyses)
-    text = diff.render(diff.compare(*sides, EXPERIMENT), LABELS)
+    text = diff_markdown.render(diff.compare(*sides, EXPERIMENT), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
     assert (
         diff.compare(*reversed(sides), EXPERIMENT)
@@ -623,7 +623,10 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
     analyses = [build_analysis(*readings, text=claim)]
     sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: analyses)
-    for markdown in (summary.render(analyses, select(readings)), diff.render(diff.compare(*sides, EXPERIMENT), LABELS)):
+    for markdown in (
+        summary.render(analyses, select(readings)),
+        diff_markdown.render(diff.compare(*sides, EXPERIMENT), LABELS),
+    ):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)
 

@@ -113,7 +113,12 @@ def test_late_samples_and_slow_commands_are_no_pause():
 
 
 def test_only_the_stages_that_read_settings_ignore_pauses():
-    assert {stage.name for stage in by_name.values() if not stage.measures_time} == {"class", "kernel", "quota", "dry-run"}
+    assert {stage.name for stage in by_name.values() if not stage.measures_time} == {
+        "class",
+        "kernel",
+        "quota",
+        "dry-run",
+    }
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="local nodes need Linux")

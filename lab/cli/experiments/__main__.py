@@ -9,9 +9,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.cli.experiments import closing
+from lab.cli.experiments.changes import Findings
 from lab.cli.experiments.comparison import compare_claims
-from lab.cli.experiments.jobs import plan_jobs
-from lab.cli.experiments.pairs import plan_pairs
+from lab.cli.experiments.jobs import SURVEY, plan_jobs
+from lab.cli.experiments.pairs import Pair, plan_pairs
 from lab.cli.experiments.rounds import Rounds
 from lab.cli.setup import open_releases, warn_about_real_images
 from lab.core import model
@@ -55,16 +56,19 @@ def _check_versions(texts: Sequence[str]) -> int:
         warn_about_real_images(artifacts)
     pairs, unpaired = plan_pairs(jobs)
     rounds = Rounds()
-    rounds.measure_versions(jobs, pairs, len(skipped))
+    first = [pair for pair in pairs if pair.now.folder == SURVEY]
+    later = [pair for pair in pairs if pair.now.folder != SURVEY]
+    surveyed = _run_survey(rounds, first)
+    rounds.measure_versions(jobs, later, len(skipped))
     console.say("comparing the results with those of the earlier release")
     comparisons = [comparison for job in jobs for comparison in compare_claims(job)]
     try:
-        findings = rounds.confirm_changes(pairs)
+        findings = rounds.confirm_changes(later, surveyed)
     finally:
         # The verdicts do not depend on the repetitions.
         closing.show_claims(comparisons, skipped)
     exit_codes = rounds.runner.exit_codes
-    closing.show_changes(pairs, findings, [*unpaired, *rounds.unavailable])
+    closing.show_changes([*first, *later], findings, [*unpaired, *rounds.unavailable])
     closing.show_omissions(rounds.started, exit_codes, skipped)
     codes = [entry.exit_code for entry in skipped]
     for job in jobs:
@@ -77,6 +81,19 @@ def _check_versions(texts: Sequence[str]) -> int:
     if any(job.plan_rest().stages for job in rounds.started):
         console.show("\nThe same command measures what is missing or unknown again.")
     return model.combine_exit_codes(codes)
+
+
+def _run_survey(rounds: Rounds, pairs: Sequence[Pair]) -> list[Findings]:
+    """Measure and confirm the survey, which takes minutes, and print its table before the others take hours."""
+    if not pairs:
+        return []
+    console.say("the survey comes first")
+    rounds.measure_versions([pair.now for pair in pairs], pairs, skipped=0)
+    findings = rounds.confirm_changes(pairs)
+    console.show("\nThe survey is done. The other experiments follow, and the closing table has all changes.")
+    closing.show_changes(pairs, findings, rounds.unavailable)
+    console.show("")
+    return findings
 
 
 def _list_failures(history: Sequence[int]) -> list[int]:

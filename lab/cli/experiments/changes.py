@@ -10,18 +10,18 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
+from lab.answers.differences import Impact
+from lab.answers.documents import Source
 from lab.cli.experiments.jobs import Job, name_experiment, withholds_values
 from lab.cli.experiments.pairs import Pair
-from lab.core.formatting import group_pairs
 from lab.report import diff
 from lab.report.sides import Key, build_attempt_side
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
-from lab.stages import by_name
-from lab.stages.common.declarations import Value
 
 MEASUREMENTS = 5
 """How often a value other than a setting must differ. A fair coin differs in the same way once in 8 pairs of two
@@ -30,32 +30,29 @@ measurements, and once in 512 pairs of five. The shipped experiments have about 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """A value that differs from the earlier release. ``value`` is as ``attempt`` measured it on the new version."""
+    """A value or a path in the answers that differs from the earlier release. ``attempt`` is of the new version."""
 
     pair: Pair
     attempt: Reading
     quantity: diff.Quantity
-    value: Value
     repetitions_left: int
 
     @property
     def owner(self) -> str:
         """The experiment and the pod, such as ``swap: burstable``."""
-        return f"{name_experiment(self.pair.now.folder)}: {self.value.pod or 'the node'}"
+        return f"{name_experiment(self.pair.now.folder)}: {self.quantity.key[1] or 'the node'}"
 
     @property
     def evidence(self) -> str:
-        """The raw line of the value, or else the folder of the attempt."""
-        path = self.attempt.path / "raw" / self.value.source if self.value.source else self.attempt.path
-        return os.path.relpath(path)
+        """The raw line or file of the value, or else the raw output of the attempt."""
+        return os.path.relpath(self.attempt.path / "raw" / self.quantity.description.source)
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
-    """All changes of one quantity. The ``example`` has the most common pair of values."""
-
-    example: Change
-    pods: int
+    @property
+    def identity(self) -> Hashable:
+        """What it has in common with the same change in another experiment. Reports are only named, without values."""
+        quantity = self.quantity
+        values = () if quantity.impact is Impact.REPORT else (frozenset(quantity.a), frozenset(quantity.b))
+        return self.pair.before.cell, self.pair.now.cell, quantity.subject, values
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,11 +66,14 @@ class Gap:
 
 @dataclass(slots=True, kw_only=True)
 class Findings:
-    """What comparing some pairs found. The numbers count values."""
+    """What comparing some pairs found. ``answers`` counts whole answers, and the other numbers count values."""
 
     changes: list[Change] = field(default_factory=list)
     compared: list[Key] = field(default_factory=list)
+    answers: int = 0
     unconfirmed: int = 0
+    momentary: int = 0
+    """The differences in a status that shows one moment. They are not repeated: the stages declare what matters."""
     not_repeated: list[Change] = field(default_factory=list)
     one_sided: int = 0
     gaps: list[Gap] = field(default_factory=list)
@@ -107,7 +107,11 @@ def compare_pair(pair: Pair) -> Findings:
         result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment)
         findings.one_sided += result.count("missing")
         findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
+        findings.answers += result.answers.total
+        findings.momentary += sum(map(_is_momentary, result.answers.rows))
         findings.changes += _list_changes(pair, now, result)
+        for file in result.answers.unreadable:
+            findings.add_gap(pair, stage.name, f"{file} cannot be read")
     return findings
 
 
@@ -116,23 +120,38 @@ def _read_observed(job: Job) -> dict[str, Reading]:
     return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
 
 
+def _is_momentary(quantity: diff.Quantity) -> bool:
+    answer = quantity.answer
+    if answer is None or answer.request.source is Source.EVENTS:
+        return False
+    return answer.is_timed and answer.impact is Impact.REPORT
+
+
 def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
-    values = _index_values(attempt)
-    per_attempt = max((len(quantity.b) for quantity in result.rows), default=1)
-    further = max(1, math.ceil(MEASUREMENTS / per_attempt) - 1)
     changes = []
-    for quantity in result.rows:
-        if quantity.change == "changed":
+    for quantity in result.list_changes():
+        if not _is_momentary(quantity):
+            further = max(1, math.ceil(MEASUREMENTS / len(quantity.b)) - 1)
             needed = 1 if quantity.rule.is_setting else further
-            value = values[quantity.key]
-            changes.append(Change(pair=pair, attempt=attempt, quantity=quantity, value=value, repetitions_left=needed))
+            changes.append(Change(pair=pair, attempt=attempt, quantity=quantity, repetitions_left=needed))
     return changes
 
 
-def _index_values(attempt: Reading) -> dict[Key, Value]:
-    values = by_name[attempt.stage].values(attempt.observation)
-    measured = [value for value in values if value.value is not None]
-    return {(attempt.stage, value.pod, value.quantity): value for value in measured}
+def confirm_shared(parts: Sequence[Findings]) -> list[Findings]:
+    """Confirm the settings that two experiments show alike: each is a repetition of the other.
+
+    Without that, a new default of the kubelet, which every attempt stores, would have every experiment repeated.
+    """
+    settings = [{change.identity for change in part.changes if change.quantity.rule.is_setting} for part in parts]
+    experiments = Counter(identity for identities in settings for identity in identities)
+    confirmed = []
+    for part in parts:
+        changes = []
+        for change in part.changes:
+            is_shared = change.quantity.rule.is_setting and experiments[change.identity] > 1
+            changes.append(replace(change, repetitions_left=0) if is_shared else change)
+        confirmed.append(replace(part, changes=changes))
+    return confirmed
 
 
 def plan_repetition(findings: Findings, number: int) -> Pair | None:
@@ -144,7 +163,7 @@ def plan_repetition(findings: Findings, number: int) -> Pair | None:
 
 
 def confirm(first: Findings, repetition: Pair | None) -> Findings:
-    """Keep the changes that the repetition shows in the same way. Count the others.
+    """Keep the changes whose two sides still do not overlap with the repetition's values. Count the others.
 
     A value that a complete repetition lacks, such as the exit code of a container that ended otherwise, did not repeat.
     """
@@ -159,8 +178,8 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
         key = change.quantity.key
         if not change.repetitions_left:
             findings.changes.append(change)
-        elif key in again and diff.is_same_change(change.quantity, again[key]):
-            findings.changes.append(replace(change, repetitions_left=change.repetitions_left - 1))
+        elif key in again and (merged := diff.add_measurement(change.quantity, again[key])):
+            findings.changes.append(replace(change, quantity=merged, repetitions_left=change.repetitions_left - 1))
         elif key in second.compared or change.attempt.stage not in incomplete:
             findings.unconfirmed += 1
         else:
@@ -176,22 +195,10 @@ def combine(parts: Iterable[Findings]) -> Findings:
     for part in parts:
         total.changes += part.changes
         total.compared += part.compared
+        total.answers += part.answers
+        total.momentary += part.momentary
         total.unconfirmed += part.unconfirmed
         total.not_repeated += part.not_repeated
         total.one_sided += part.one_sided
         total.gaps += part.gaps
     return total
-
-
-def list_rows(changes: Sequence[Change]) -> list[Row]:
-    """Return a row for each quantity, whatever its experiment, step or container. Those with most pods come first."""
-    by_subject = group_pairs((change.value.subject, change) for change in changes)
-    rows = map(_build_row, by_subject.values())
-    return sorted(rows, key=lambda row: -row.pods)
-
-
-def _build_row(changes: Sequence[Change]) -> Row:
-    by_values = group_pairs(((change.quantity.a, change.quantity.b), change) for change in changes)
-    most_common = max(by_values.values(), key=len)
-    pods = {change.owner for change in changes if change.value.pod}
-    return Row(example=most_common[0], pods=len(pods))

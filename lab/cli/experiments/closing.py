@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-import textwrap
+import shlex
 from collections.abc import Mapping, Sequence
 
+from lab.answers.differences import Impact
+from lab.answers.subjects import join_subjects
 from lab.cli.experiments import changes
-from lab.cli.experiments.changes import Findings, Row
+from lab.cli.experiments.changes import Change, Findings
 from lab.cli.experiments.comparison import Comparison, Measured
-from lab.cli.experiments.jobs import Job, Skipped, name_experiment
+from lab.cli.experiments.jobs import Job, Purpose, Skipped, name_experiment
 from lab.cli.experiments.pairs import Pair
 from lab.cli.experiments.running import locate_log
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
-from lab.report.diff import format_points
+from lab.report.change_rows import OTHER_NUMBERS, Row, list_rows
+from lab.results.choice import choose, explain_other_inputs
 from lab.terminal import console
 
 NOT_MEASURED = "not measured"
-MAX_VALUE_CHARS = 60
 
 
 def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -> None:
@@ -32,7 +34,7 @@ def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -
     console.show(f"\n{total}", "bold")
     if failed:
         console.show("")
-        console.show_table(["", "Claim", "Version", "Verdict", "Earlier release"], _list_rows(failed))
+        console.show_table(["", "Claim", "Version", "Verdict", "Earlier release"], _format_claims(failed))
         console.show("\nEvidence:")
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
@@ -61,21 +63,19 @@ def show_changes(pairs: Sequence[Pair], findings: Sequence[Findings], unpaired: 
 
 
 def _show_version_changes(before: str, now: str, findings: Findings) -> None:
-    if not findings.compared:
+    if not findings.compared and not findings.answers:
         return
-    rows = changes.list_rows(findings.changes)
-    values = count(len(findings.compared), "compared value")
-    if rows:
-        console.show(
-            f"\nFrom {before} to {now}, {len(findings.changes)} of {values} changed in every measurement.\n", "bold"
-        )
-        table = [_format_change(number, row) for number, row in enumerate(rows, start=1)]
-        console.show_table(["", "Quantity", before, now, "Pods", "Example"], table)
-        console.show("\nEvidence:")
-    else:
-        console.show(f"\nFrom {before} to {now}, no change was confirmed in {values}.", "bold")
-    for number, row in enumerate(rows, start=1):
-        console.show_line(f"{number}  {row.example.evidence}")
+    rows = list_rows(findings.changes)
+    reports = [row for row in rows if row.quantity.impact is Impact.REPORT]
+    listed = [row for row in rows if row.quantity.impact is not Impact.REPORT]
+    console.show(f"\n{_write_heading(before, now, len(listed), bool(reports), findings)}", "bold")
+    if listed:
+        _show_rows(before, now, listed)
+    if reports:
+        subjects = join_subjects(row.quantity.subject for row in reports)
+        folder = reports[0].example.pair.now.folder
+        console.show(f"Settings, statuses and messages that changed: {subjects}. For their values, run:")
+        console.show_line(f"  lab diff {shlex.join([before, now])} --experiment {shlex.quote(str(folder))} --verbose")
     if findings.not_repeated:
         differences = count(len(findings.not_repeated), "difference")
         names = ", ".join(dict.fromkeys(name_experiment(change.pair.now.folder) for change in findings.not_repeated))
@@ -83,17 +83,39 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
     rest = []
     if findings.unconfirmed:
         rest.append(f"{count(findings.unconfirmed, 'difference')} that did not repeat")
+    if findings.momentary:
+        rest.append(f"{count(findings.momentary, 'difference')} in a momentary status")
     if findings.one_sided:
         rest.append(f"{count(findings.one_sided, 'value')} measured on one version only")
     if rest:
         console.show(f"Not listed: {', and '.join(rest)}.")
 
 
-def _format_change(number: int, row: Row) -> list[str]:
-    quantity = row.example.quantity
-    before = textwrap.shorten(format_points(quantity.a, quantity.unit), MAX_VALUE_CHARS)
-    now = textwrap.shorten(format_points(quantity.b, quantity.unit), MAX_VALUE_CHARS)
-    return [str(number), row.example.value.subject, before, now, str(row.pods or "-"), row.example.owner]
+def _write_heading(before: str, now: str, rows: int, has_reports: bool, findings: Findings) -> str:
+    compared = f"{count(len(findings.compared), 'compared value')} and {count(findings.answers, 'whole answer')}"
+    if rows:
+        result = f"{count(rows, 'change')} to pods {'was' if rows == 1 else 'were'} confirmed"
+    else:
+        result = "no change to pods was confirmed" if has_reports else "no change was confirmed"
+    if findings.not_repeated:
+        verb = "is" if len(findings.not_repeated) == 1 else "are"
+        result = f"{count(len(findings.not_repeated), 'difference')} {verb} undecided, and {result}"
+    return f"From {before} to {now}, {result} in {compared}."
+
+
+def _show_rows(before: str, now: str, rows: Sequence[Row[Change]]) -> None:
+    table = []
+    for number, row in enumerate(rows, start=1):
+        table.append([str(number), row.quantity.subject, *row.format_values(), row.format_pods(), row.example.owner])
+    console.show("")
+    console.show_table(["", "Quantity", before, now, "Pods", "Example"], table)
+    if any(row.similar_pods for row in rows):
+        console.show(OTHER_NUMBERS)
+    console.show("\nEvidence:")
+    for number, row in enumerate(rows, start=1):
+        console.show_line(f"{number}  {row.example.evidence}")
+        if row.reason:
+            console.show(f"- {row.reason}")
 
 
 def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, Sequence[int]], skipped: Sequence[Skipped]) -> None:
@@ -105,10 +127,22 @@ def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, Sequence[int]],
             sequence = ", and then alone with ".join(map(str, codes))
             problems.append(f"{job.title}: `lab run` exited with {sequence}; see {locate_log(job)}")
     _show_list("Runs that failed or had an unknown verdict:", problems)
+    _show_list("The summary refuses to mix these results, until you measure the older ones again:", _list_mixed(jobs))
     _show_list("Not run:", [f"{entry.title}: {entry.reason}" for entry in skipped])
 
 
-def _list_rows(comparisons: Sequence[Comparison]) -> list[list[str]]:
+def _list_mixed(jobs: Sequence[Job]) -> list[str]:
+    """The command ignores the versions that it was not asked about, so those can still have other inputs."""
+    lines = []
+    for job in {job.folder: job for job in jobs if job.purpose is not Purpose.REPETITION}.values():
+        experiment = job.lab.experiment
+        own = [attempt for attempt in choose(job.lab.store.attempts(), experiment).chosen if not attempt.is_reference]
+        if explain_other_inputs(own, experiment):
+            lines.append(f"{name_experiment(job.folder)}: `lab summary {shlex.quote(str(job.folder))}` has the command")
+    return lines
+
+
+def _format_claims(comparisons: Sequence[Comparison]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
         verdict = str(entry.now.verdict) if entry.now else NOT_MEASURED

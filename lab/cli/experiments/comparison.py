@@ -13,7 +13,9 @@ from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
 from lab.results.choice import choose
 from lab.results.contrast import Contrast, contrast, list_doubts
-from lab.results.reading import Reading, read
+from lab.results.identity.compare import compare
+from lab.results.identity.stored import identify
+from lab.results.reading import Reading
 from lab.results.store import Attempt
 
 
@@ -87,13 +89,15 @@ def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Readin
         version = _get_release(attempt)
         is_release = RELEASE.fullmatch(version.plain) and not attempt.cell.is_custom_build
         if is_release and not attempt.cell.gates and version < measured:
-            earlier.append(read(attempt, job.lab.claims))
+            earlier.append(attempt)
+    current = identify(now, job.lab.experiment)
 
-    def rate(before: Reading) -> tuple[bool, Version, bool]:
-        differences = contrast(before, now, job.lab.experiment)
-        return not differences.inputs, _get_release(before), differences.is_comparable
+    def rate(before: Attempt) -> tuple[bool, Version, bool]:
+        difference = compare(identify(before, job.lab.experiment), current)
+        is_comparable = not (difference.environment or difference.setup or difference.release)
+        return not difference.inputs, _get_release(before), is_comparable
 
-    return max(earlier, key=rate, default=None)
+    return job.lab.read(max(earlier, key=rate)) if earlier else None
 
 
 def _get_release(attempt: Attempt) -> Version:

@@ -11,12 +11,15 @@ from lab.claims import language
 from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
+from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
+from lab.results.cached import CachedStores
 from lab.results.choice import choose
 from lab.results.contrast import list_other_causes
 from lab.results.identity.stored import list_changes
-from lab.results.reading import Reading, read
+from lab.results.reading import Reading
 from lab.runner import cores
+from lab.runner.cells import make_cells
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -25,6 +28,7 @@ from lab.runner.validation import explain_uncommitted, validate
 from lab.stages import by_name
 
 BUNDLED_NAME = "bundled"
+SURVEY = Path("experiments/survey")
 LOCAL = NodeFlags(provider="local", given={})
 
 
@@ -33,7 +37,7 @@ class Purpose(Enum):
 
     CLAIMS = ""
     BASELINE = " (baseline)"
-    REPETITION = " (repetition)"
+    REPETITION = " (repetition {number})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,9 +50,12 @@ class Job:
     plan: Plan
     lab: Lab
     flags: Flags
+    stores: CachedStores
     purpose: Purpose = Purpose.CLAIMS
     serves: Job | None = None
     """For a baseline or a repetition, the job whose values it is compared with."""
+    number: int = 0
+    """Which repetition it is."""
 
     @property
     def cell(self) -> Cell:
@@ -58,7 +65,7 @@ class Job:
     @property
     def label(self) -> str:
         """Such as ``v1.38.0`` or ``v1.37.1 (baseline)``."""
-        return f"{self.cell.label}{self.purpose.value}"
+        return f"{self.cell.label}{self.purpose.value.format(number=self.number)}"
 
     @property
     def title(self) -> str:
@@ -67,7 +74,7 @@ class Job:
 
     def list_finished(self) -> list[Reading]:
         """Return the attempts that are current and complete, and that serve its purpose."""
-        return self._select([read(attempt, self.lab.claims) for attempt in find_reusable(self.plan, self.lab)])
+        return self._select([self.lab.read(attempt) for attempt in find_reusable(self.plan, self.lab)])
 
     def read_stages(self) -> dict[str, Reading]:
         """Return the finished attempt of each stage, or else the user's current one that is incomplete."""
@@ -78,7 +85,7 @@ class Job:
             is_wanted = attempt.stage in missing and attempt.cell == self.cell and not attempt.is_reference
             if is_wanted and not list_changes(attempt, self.lab.experiment):
                 missing.remove(attempt.stage)
-                incomplete.append(read(attempt, self.lab.claims))
+                incomplete.append(self.lab.read(attempt))
         # A complete attempt that is not finished is from another kind of node, or another release of the lab.
         incomplete = [reading for reading in incomplete if not reading.is_complete]
         return readings | {reading.stage: reading for reading in self._select(incomplete)}
@@ -88,7 +95,11 @@ class Job:
         return [reading for reading in readings if self._accepts(reading, served.get(reading.stage))]
 
     def _accepts(self, reading: Reading, served: Reading | None) -> bool:
-        """The reference counts only as a baseline. Measuring again cannot improve on an attempt that is newer."""
+        """Return whether an attempt serves the job's purpose. ``served`` is the attempt that it is compared with.
+
+        Claims need the user's own attempt. A repetition must be newer than ``served``. A baseline must differ from it
+        in nothing but Kubernetes, unless it is newer: a further run would then get the same node again.
+        """
         if self.purpose is Purpose.CLAIMS:
             return not reading.is_reference
         if served is None:
@@ -156,10 +167,11 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
     """Return a job for each experiment and version, or else the reason against it."""
     jobs = []
     skipped = []
+    stores = CachedStores()
     for folder in list_folders():
         for version in versions:
             try:
-                jobs.append(_plan_job(folder, version, artifacts))
+                jobs.append(_plan_job(folder, version, artifacts, stores))
             except LabError as error:
                 skipped.append(Skipped(f"{name_experiment(folder)} on {version}", str(error), error.exit_code))
     return jobs, skipped
@@ -168,15 +180,17 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
 def plan_companion(job: Job, version: str, purpose: Purpose, results: Path | None = None) -> Job:
     """Return a job that measures the stages of another one on some version, as its baseline or its repetition."""
     flags = replace(job.flags, versions=[version], results=results)
-    plan, lab = make_plan(flags, LOCAL, warns=False)
-    plan = replace(plan, stages=job.plan.stages, reuses_other_releases=False)
+    cells = make_cells(open_releases(), job.cell.distro, version, [], [])
+    plan = replace(job.plan, cells=cells)
+    lab = replace(job.lab, store=job.stores.open(results)) if results else job.lab
     validate(plan, lab)
     return replace(job, version=version, plan=plan, lab=lab, flags=flags, purpose=purpose, serves=job)
 
 
-def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
+def _plan_job(folder: Path, version: str, artifacts: Path | None, stores: CachedStores) -> Job:
     flags = Flags(folder=folder, versions=[version], missing=True, artifacts=artifacts)
     plan, lab = make_plan(flags, LOCAL, warns=False)
+    lab = replace(lab, store=stores.open(lab.store.root))
     (cell,) = plan.cells
     claimed = {claim.stage for claim in lab.claims.claims if language.applies(claim, cell)}
     if not claimed:
@@ -192,7 +206,6 @@ def _plan_job(folder: Path, version: str, artifacts: Path | None) -> Job:
     validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)
-    job = Job(folder=folder, version=version, plan=plan, lab=lab, flags=flags)
     # Damaged results must stop only this experiment.
-    job.list_finished()
-    return job
+    lab.store.attempts()
+    return Job(folder=folder, version=version, plan=plan, lab=lab, flags=flags, stores=stores)

@@ -27,10 +27,9 @@ class Pair:
         selected = tuple(stage for stage in self.now.plan.stages if stage.name in stages)
         first = replace(self.now, plan=replace(self.now.plan, stages=selected))
         results = REPETITIONS / str(number) / name_experiment(first.folder)
-        return Pair(
-            plan_companion(first, self.before.version, Purpose.REPETITION, results),
-            plan_companion(first, self.now.version, Purpose.REPETITION, results),
-        )
+        before = plan_companion(first, self.before.version, Purpose.REPETITION, results)
+        now = plan_companion(first, self.now.version, Purpose.REPETITION, results)
+        return Pair(replace(before, number=number), replace(now, number=number))
 
 
 def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:

@@ -2,7 +2,7 @@
 
 The requested versions and their baselines come first. Only their attempts show which software their nodes had, so
 further baselines can follow. The stages that differ are repeated last. Every round reads what is stored, so an
-interrupted command continues where it stopped.
+interrupted command continues where it stopped. The survey goes through all rounds before the other experiments start.
 """
 
 from __future__ import annotations
@@ -45,9 +45,12 @@ class Rounds:
             console.say(f"also measuring {_describe_baselines(missing)}: {self.runner.describe_rest()}")
             self.runner.run()
 
-    def confirm_changes(self, pairs: Sequence[Pair]) -> list[Findings]:
-        """Repeat the stages that differ on both versions, and return the findings of each pair."""
-        findings = [changes.compare_pair(pair) for pair in pairs]
+    def confirm_changes(self, pairs: Sequence[Pair], known: Sequence[Findings] = ()) -> list[Findings]:
+        """Repeat the stages that differ on both versions, and return the findings of each pair.
+
+        ``known`` are the findings of other pairs, which are confirmed already and come first in the result.
+        """
+        findings = changes.confirm_shared([*known, *map(changes.compare_pair, pairs)])
         for number in range(1, changes.MEASUREMENTS):
             repetitions = [changes.plan_repetition(part, number) for part in findings]
             self._repeat([pair for pair in repetitions if pair], number)

@@ -12,7 +12,15 @@ from pathlib import Path
 
 from lab.cli.experiments.jobs import Job, name_experiment
 from lab.core.formatting import count
-from lab.core.model import EXIT_FALSIFIED, EXIT_INTERRUPTED, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN
+from lab.core.model import (
+    EXIT_FALSIFIED,
+    EXIT_INTERRUPTED,
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_RESULTS,
+    EXIT_UNKNOWN,
+    combine_exit_codes,
+)
 from lab.core.signals import interrupt_on_signal
 from lab.terminal import console
 
@@ -115,9 +123,10 @@ class Runner:
         for process in [process for process in self._running if process.poll() is not None]:
             task = self._running.pop(process)
             job = task.job
-            self.exit_codes.setdefault(job.title, []).append(process.returncode)
-            result = _describe_exit(process.returncode)
-            if task.has_shared_machine and process.returncode in (EXIT_UNKNOWN, EXIT_NODE):
+            code = _get_exit_code(job, process.returncode)
+            self.exit_codes.setdefault(job.title, []).append(code)
+            result = _describe_exit(code)
+            if task.has_shared_machine and code in (EXIT_UNKNOWN, EXIT_NODE):
                 # The other node may have starved this one.
                 self._waiting.append(_Task.plan(job, is_alone=True))
                 result += "; it will run again, alone"
@@ -140,6 +149,19 @@ class Runner:
     def _say(self, text: str) -> None:
         console.say(text)
         self._last_line_s = time.monotonic()
+
+
+def _get_exit_code(job: Job, code: int) -> int:
+    """Return what a run says about its own attempts.
+
+    It ends by writing the summary, which refuses to mix them with a baseline that is still to be measured again.
+    """
+    if code != EXIT_RESULTS:
+        return code
+    readings = job.read_stages()
+    if len(readings) < len(job.plan.stages):
+        return code
+    return combine_exit_codes([reading.exit_code for reading in readings.values()])
 
 
 def _describe_exit(code: int) -> str:

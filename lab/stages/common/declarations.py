@@ -82,7 +82,8 @@ class Rule:
     """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
 
     A cumulative counter grows with the time that a run took, so only whether it is zero counts. A setting, such as
-    ``cpu.weight``, is computed from the pod's spec, so it does not depend on the order of events.
+    ``cpu.weight``, is computed from the pod's spec, so it does not depend on the order of events. A response says
+    whether the API server has accepted a request.
     """
 
     is_compared: bool = True
@@ -90,10 +91,12 @@ class Rule:
     noise: float = 0.0
     is_cumulative: bool = False
     is_setting: bool = False
+    is_response: bool = False
 
 
 EXACT = Rule()
 SETTING = Rule(is_setting=True)
+RESPONSE = Rule(is_setting=True, is_response=True)
 SAMPLED = Rule(is_sampled=True)
 NOT_COMPARED = Rule(is_compared=False)
 """For what differs between any two runs, is not measured, or only summarises values that are compared."""

@@ -13,6 +13,7 @@ from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
     NOT_COMPARED,
+    RESPONSE,
     SAMPLED,
     Alias,
     Choices,
@@ -370,7 +371,7 @@ STEP = Record[StepResult](
         Field("number", lambda step: step.number, rule=NOT_COMPARED),
         Field("verb", lambda step: step.action, rule=NOT_COMPARED),
         Field("to", lambda step: ", ".join(step.upgrade.values()), rule=NOT_COMPARED),
-        Field("answer", lambda step: step.answer, _locate_answer),
+        Field("answer", lambda step: step.answer, _locate_answer, rule=RESPONSE),
         Field(
             "message",
             lambda step: None if step.answer is None else step.message,

@@ -16,6 +16,7 @@ from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
 from lab.tools.tryout.output import comparison, quotas, substitutions
 from lab.tools.tryout.output.comparison import Comparison
+from lab.tools.tryout.output.differences import VersionDifferences
 from lab.tools.tryout.output.measured import MeasuredPod, read_pods
 from lab.tools.tryout.output.table import Line
 from lab.tools.why.terminal import show_tree
@@ -28,7 +29,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     """Print the readings, which are grouped by stage. Return an exit code."""
     runs = readings["kernel"]
     pods = read_pods(workloads, titles, runs)
-    show_pods(pods, [run.cell.version for run in runs])
+    show_pods(pods, [run.cell.version for run in runs], VersionDifferences.read(runs, titles))
     codes = [EXIT_UNKNOWN if pod.has_failed_to_start else EXIT_OK for pod in pods]
     quotas.show(workloads, runs)
     if "cpu" in readings:
@@ -41,21 +42,21 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     return combine_exit_codes(codes)
 
 
-def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str]) -> None:
+def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str], differences: VersionDifferences) -> None:
     """Print which pods differ between the versions, and then the pods, with those first."""
     if len(versions) == 1:
         for pod in pods:
             _show_pod(pod)
         return
-    comparisons = {pod.title: pod.compare_versions() for pod in pods}
-    comparison.show(comparisons, versions, comparison.VALUES)
+    comparisons = comparison.add_differences({pod.title: pod.compare_versions() for pod in pods}, differences)
+    comparison.show(comparisons, versions, comparison.SETTINGS, differences)
     is_brief = len(pods) > HANDFUL and not console.is_verbose()
     folded = []
     for pod in sorted(pods, key=lambda pod: comparisons[pod.title]):
         if is_brief and comparisons[pod.title] is Comparison.SAME and not pod.is_computed_wrongly:
             folded.append(pod)
         else:
-            _show_pod(pod)
+            _show_pod(pod, differences.list_fields(pod.title))
     if folded:
         _show_folded(folded, versions, has_others=len(folded) < len(pods))
 
@@ -63,7 +64,9 @@ def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str]) -> None:
 def _show_folded(pods: Sequence[MeasuredPod], versions: Sequence[str], *, has_others: bool) -> None:
     """Print one line for pods that are the same. Their notes follow, once for the pods that share them."""
     number = count(len(pods), "other pod" if has_others else "pod")
-    console.show(f"\n{number}: the same on {' and '.join(versions)}. --verbose has the values.", "bold")
+    console.show(
+        f"\n{number}: the same class and cgroup settings on {' and '.join(versions)}. --verbose has the values.", "bold"
+    )
     for notes, titles in group_pairs((pod.notes, pod.title) for pod in pods if pod.notes).items():
         _show_heading(", ".join(titles), notes)
 
@@ -74,9 +77,9 @@ def _show_heading(title: str, notes: Sequence[Line]) -> None:
         console.show(note.text, note.style)
 
 
-def _show_pod(pod: MeasuredPod) -> None:
+def _show_pod(pod: MeasuredPod, fields: Sequence[Line] = ()) -> None:
     """Print a pod's cgroups on each version, or why it did not run."""
-    _show_heading(pod.title, pod.notes)
+    _show_heading(pod.title, [*pod.notes, *fields])
     trees = pod.trees
     if not trees:
         return
@@ -93,7 +96,7 @@ def _describe_differences(values: Sequence[Comparison], versions: Sequence[str])
         sentences.append("1 value differs." if differing == 1 else f"{differing} values differ.")
     if unread := values.count(Comparison.UNKNOWN):
         sentences.append(f"{count(unread, 'value')} could not be read on every version.")
-    return " ".join(sentences) or f"The same on {' and '.join(versions)}."
+    return " ".join(sentences) or f"The same class and cgroup settings on {' and '.join(versions)}."
 
 
 def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:

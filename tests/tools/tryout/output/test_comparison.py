@@ -1,5 +1,6 @@
 """`lab try` on several versions says first which pods differ, and folds only what is the same."""
 
+import json
 import logging
 from dataclasses import replace
 from types import SimpleNamespace
@@ -10,6 +11,8 @@ from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Branch, PodTree
 from lab.stages.kernel import StartFailure
 from lab.tools.tryout.output import cgroups, comparison
+from lab.tools.tryout.output.comparison import OUTCOMES, SETTINGS, Comparison
+from lab.tools.tryout.output.differences import VersionDifferences
 from lab.tools.tryout.output.measured import MeasuredPod, Result
 from lab.tools.tryout.output.table import Line
 from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome
@@ -40,7 +43,7 @@ def show(capsys):
             MeasuredPod(title=title, caveats=(), results=dict(zip(versions, own, strict=True)))
             for title, own in results.items()
         ]
-        cgroups.show_pods(pods, versions)
+        cgroups.show_pods(pods, versions, VersionDifferences())
         return [" ".join(text.split()) for text in capsys.readouterr().out.split("\n\n")]
 
     return run
@@ -48,11 +51,11 @@ def show(capsys):
 
 def test_pods_that_differ_are_named_and_come_first(show):
     opening, first, second, rest = show(**CROWD, heavy=(RAN, make_result(2)), new=(REJECTED, RAN))
-    assert opening == "2 of 7 pods differ between v1 and v2: heavy, new."
+    assert opening.startswith("2 of 7 pods differ between v1 and v2: heavy, new. 5 of 7 pods have the same admission")
     assert first.startswith("heavy ")
     assert first.endswith("1 value differs.")
     assert second.startswith("new v1: forbidden")
-    assert rest == "5 other pods: the same on v1 and v2. --verbose has the values."
+    assert rest == "5 other pods: the same class and cgroup settings on v1 and v2. --verbose has the values."
 
 
 def test_a_handful_of_pods_and_verbose_output_have_all_tables(show, caplog):
@@ -73,8 +76,8 @@ def test_a_handful_of_pods_and_verbose_output_have_all_tables(show, caplog):
 )
 def test_a_pod_without_values_is_not_the_same(show, results, sentence, detail):
     opening, odd, _ = show(**CROWD, odd=results)
-    assert opening.startswith(f"5 of 6 pods are the same on v1 and v2. {sentence}")
-    assert opening.endswith(": odd.")
+    assert opening.startswith(f"5 of 6 pods have {SETTINGS.same} on v1 and v2. {sentence}")
+    assert opening.endswith(f": odd. {SETTINGS.left_out}")
     assert detail in odd
 
 
@@ -88,7 +91,10 @@ def test_a_difference_counts_even_if_a_version_did_not_run_the_pod(show, results
 def test_folding_keeps_warnings_and_wrongly_computed_values(show):
     warned = (RAN, make_result(warning="deprecated"))
     opening, wrong, rest, warning = show(**CROWD, a=warned, b=warned, wrong=(RAN, make_result(computed=7)))
-    assert opening == "8 of 8 pods are the same on v1 and v2."
+    assert opening == (
+        "8 of 8 pods have the same admission, stored spec, class and cgroup settings on v1 and v2. "
+        "The lab has not run the pods' own programs and probes: --real-images does that."
+    )
     assert "(`lab why`: 7)" in wrong
     assert "please report this" in wrong
     assert rest.startswith("7 other pods")
@@ -114,15 +120,48 @@ REFUSED = make_answer(Outcome.NOT_READY, Cause.OBSTACLE, qos=None)
 @pytest.mark.parametrize(
     ("first", "second", "opening"),
     [
-        (READY, CRASHED, "1 of 2 pods has different outcomes on v1 and v2: odd."),
-        (CRASHED, make_answer(Outcome.FAILED, Cause.OOM_KILL), "1 of 2 pods has different outcomes"),
-        (REFUSED, make_answer(Outcome.NOT_READY, Cause.OBSTACLE), "1 of 2 pods has different outcomes"),
-        (CRASHED, make_answer(Outcome.FAILED, Cause.RESTART), "2 of 2 pods have the same outcome on v1 and v2."),
-        (READY, UNDECIDED, "1 of 2 pods has the same outcome on v1 and v2.\nNot compared"),
-        (UNDECIDED, UNDECIDED, "1 of 2 pods has the same outcome on v1 and v2.\nNot compared"),
-        (REFUSED, REFUSED, "1 of 2 pods has the same outcome on v1 and v2.\nRejected by v1 and v2: odd."),
+        (READY, CRASHED, "1 of 2 pods differs between v1 and v2: odd."),
+        (CRASHED, make_answer(Outcome.FAILED, Cause.OOM_KILL), "1 of 2 pods differs"),
+        (REFUSED, make_answer(Outcome.NOT_READY, Cause.OBSTACLE), "1 of 2 pods differs"),
+        (CRASHED, make_answer(Outcome.FAILED, Cause.RESTART), f"2 of 2 pods have {OUTCOMES.same} on v1 and v2."),
+        (READY, UNDECIDED, f"1 of 2 pods has {OUTCOMES.same} on v1 and v2.\nNot compared"),
+        (UNDECIDED, UNDECIDED, f"1 of 2 pods has {OUTCOMES.same} on v1 and v2.\nNot compared"),
+        (REFUSED, REFUSED, f"1 of 2 pods has {OUTCOMES.same} on v1 and v2.\nRejected by v1 and v2: odd."),
     ],
 )
 def test_outcomes_differ_in_their_kind_and_not_in_their_timing(capsys, first, second, opening):
-    comparison.show_outcomes({"plain": {"v1": READY, "v2": READY}, "odd": {"v1": first, "v2": second}})
+    comparison.show_outcomes(
+        {"plain": {"v1": READY, "v2": READY}, "odd": {"v1": first, "v2": second}}, VersionDifferences()
+    )
     assert capsys.readouterr().out.lstrip().startswith(opening)
+
+
+def read_differences(*statuses_by_version):
+    """Return the differences between runs whose pods have these statuses, by name."""
+    runs = []
+    for number, statuses in enumerate(statuses_by_version, start=1):
+        pods = [{"metadata": {"name": name, "namespace": "lab"}, "status": status} for name, status in statuses.items()]
+        raw = {"pods.json": json.dumps({"items": pods})}
+        runs.append(SimpleNamespace(cell=SimpleNamespace(version=f"v{number}"), raw=raw.copy))
+    return VersionDifferences.read(runs, {name: f"Pod {name}" for name in statuses_by_version[0]})
+
+
+def test_what_the_kubelet_rejects_or_evicts_opens_the_answer(capsys):
+    running = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+    evicted = {"phase": "Failed", "reason": "Evicted", "containerStatuses": [{"name": "app"}]}
+    differences = read_differences(
+        {"web": running, "tuned": {"phase": "Failed", "reason": "SysctlForbidden"}, "logger": running},
+        {"web": running | {"resources": {}}, "tuned": running, "logger": evicted},
+    )
+    pods = dict.fromkeys(["Pod web", "Pod logger"], Comparison.SAME) | {"Pod tuned": Comparison.UNKNOWN}
+
+    comparison.show(comparison.add_differences(pods, differences), ["v1", "v2"], SETTINGS, differences)
+
+    assert capsys.readouterr().out.strip().splitlines() == [
+        "2 of 3 pods differ between v1 and v2.",
+        "Pod logger: Running on v1, evicted on v2.",
+        "Pod tuned: rejected by the kubelet (SysctlForbidden) on v1, Running on v2.",
+        f"1 of 3 pods has {SETTINGS.same} on v1 and v2.",
+        SETTINGS.left_out,
+        "Settings, statuses and messages that differ: status.resources. --verbose lists them.",
+    ]

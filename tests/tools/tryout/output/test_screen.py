@@ -97,7 +97,7 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
 
 def test_several_versions_open_with_their_comparison(show):
     screen = show("unused", "used", raws=[RAW, RAW])
-    assert screen.lstrip().startswith("2 of 2 pods have the same outcome on v1 and v2.\n")
+    assert screen.lstrip().startswith("2 of 2 pods have the same admission, stored spec and outcome on v1 and v2.\n")
 
 
 def test_the_node_is_a_detail_but_what_a_good_outcome_could_not_see_is_not(show, caplog):

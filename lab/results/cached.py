@@ -1,0 +1,41 @@
+"""A results folder for a command that looks at it again and again, while other processes add attempts."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from lab.claims.history import ClaimFile
+from lab.results.reading import Reading, read
+from lab.results.store import Attempt, Store
+
+
+class CachedStore(Store):
+    """Verifies, parses and judges each attempt once. That is safe, because a sealed attempt never changes."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self._attempts: dict[Path, Attempt] = {}
+        self._readings: dict[Path, Reading] = {}
+
+    def load(self, folder: Path) -> Attempt:
+        """Return the attempt in a folder, or raise ResultsError if it is damaged."""
+        if folder not in self._attempts:
+            self._attempts[folder] = super().load(folder)
+        return self._attempts[folder]
+
+    def read(self, attempt: Attempt, claims: ClaimFile) -> Reading:
+        """Return an attempt with its verdicts. The claims must be the same in every call."""
+        if attempt.path not in self._readings:
+            self._readings[attempt.path] = read(attempt, claims)
+        return self._readings[attempt.path]
+
+
+class CachedStores:
+    """The results folders of one command."""
+
+    def __init__(self) -> None:
+        self._by_root: dict[Path, CachedStore] = {}
+
+    def open(self, root: Path) -> CachedStore:
+        """Return the same store whenever a folder is asked for."""
+        return self._by_root.setdefault(root, CachedStore(root))

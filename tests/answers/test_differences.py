@@ -1,0 +1,131 @@
+"""What differs between the answers of two clusters, and what that does to a pod."""
+
+import json
+from functools import cache
+
+import pytest
+
+from lab.answers.differences import Impact, compare_answers
+from lab.answers.documents import read_answers
+from lab.results.store import Store
+from tests.conftest import ROOT
+
+RUNNING = {
+    "phase": "Running",
+    "conditions": [{"type": "Ready", "status": "True"}],
+    "containerStatuses": [{"name": "app"}],
+}
+EVICTED = {"phase": "Failed", "reason": "Evicted", "containerStatuses": [{"name": "app"}]}
+FORBIDDEN = {"phase": "Failed", "reason": "SysctlForbidden"}
+INVALID = 'The Pod "web" is invalid: \n* spec.a: Required\n* spec.b: Required\n'
+
+
+def compare(old, new):
+    found = compare_answers(read_answers(old), read_answers(new))
+    return [(entry.path, entry.a, entry.b, entry.impact, entry.is_timed) for entry in found]
+
+
+def submit(spec=None, stderr=""):
+    stdout = "" if spec is None else json.dumps({"spec": spec})
+    response = {"exit_status": int(spec is None), "stdout": stdout, "stderr": stderr}
+    return {"admission-001.json": json.dumps({"pod": "web", "original": response})}
+
+
+def list_pod(status):
+    return {"pods.json": json.dumps({"items": [{"metadata": {"name": "web", "namespace": "lab"}, "status": status}]})}
+
+
+def list_events(*events):
+    subject = {"kind": "Pod", "name": "web", "namespace": "lab"}
+    items = [dict(zip(("type", "reason", "message"), event, strict=True), involvedObject=subject) for event in events]
+    return {"1-events.json": json.dumps({"items": items})}
+
+
+def test_a_rejection_is_one_difference():
+    assert compare(submit({"a": 1}), submit(stderr=INVALID)) == [
+        ("response", "accepted", "rejected: spec.a: Required; spec.b: Required", Impact.REJECTION, False)
+    ]
+
+
+def test_the_order_of_the_reasons_for_a_rejection_is_noise():
+    reversed_reasons = 'The Pod "web" is invalid: \n* spec.b: Required\n* spec.a: Required\n'
+    assert compare(submit(stderr=INVALID), submit(stderr=reversed_reasons)) == []
+
+
+def test_a_dropped_field_comes_before_a_warning():
+    assert compare(submit({"a": 1}), submit({}, "Warning: a is gone\n")) == [
+        ("spec.a", "1", "absent", Impact.FIELD, False),
+        ("warnings", "absent", "a is gone", Impact.REPORT, False),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("status", "outcome", "impact", "is_timed"),
+    [
+        (FORBIDDEN, "rejected by the kubelet (SysctlForbidden)", Impact.REJECTION, False),
+        (EVICTED, "evicted", Impact.FAILURE, True),
+        ({"phase": "Pending"}, "Pending", Impact.REPORT, True),
+    ],
+)
+def test_another_outcome_stands_for_the_whole_status(status, outcome, impact, is_timed):
+    assert compare(list_pod(RUNNING), list_pod(status)) == [("outcome", "Running", outcome, impact, is_timed)]
+
+
+@pytest.mark.parametrize(("last_state", "is_timed"), [({}, False), ({"terminated": {}}, True)])
+def test_only_the_status_of_an_undisturbed_pod_is_certain(last_state, is_timed):
+    old = RUNNING | {"containerStatuses": [{"name": "app", "lastState": last_state}]}
+    assert compare(list_pod(old), list_pod(old | {"new": 1})) == [
+        ("status.new", "absent", "1", Impact.REPORT, is_timed)
+    ]
+
+
+def test_new_wording_is_certain_and_a_new_event_is_not():
+    old = list_events(("Normal", "Pulled", "took 1.5s"), ("Normal", "Started", "Started container"))
+    new = list_events(
+        ("Normal", "Pulled", "took 20s"), ("Normal", "Started", "Container started"), ("Warning", "A", "b")
+    )
+
+    assert compare(old, new) == [
+        ("Started", "Started container", "Container started", Impact.REPORT, False),
+        ("A", "absent", "b", Impact.REPORT, True),
+    ]
+
+
+@pytest.mark.parametrize("text", ["", "[]", "{}", '{"items": [1]}'])
+def test_a_file_that_cannot_be_read_is_named(text):
+    assert read_answers({"pods.json": text}).unreadable == ("pods.json",)
+
+
+@cache
+def read_reference(folder):
+    attempts = Store(ROOT / folder / "results").attempts()
+    return {(attempt.cell.label, attempt.stage): attempt for attempt in attempts if attempt.is_reference}
+
+
+def compare_reference(folder, stage, *versions):
+    old, new = (read_answers(read_reference(folder)[version, stage].raw()) for version in versions)
+    assert old.by_request
+    assert not old.unreadable
+    return compare_answers(old, new)
+
+
+def test_two_real_runs_of_a_crashing_pod_have_no_certain_difference():
+    found = compare_reference("experiments/more-memory", "steps", "v1.37.1", "v1.37.2")
+    assert [entry for entry in found if not entry.is_timed] == []
+
+
+@pytest.mark.parametrize(
+    ("experiment", "stage", "old", "new", "path", "value"),
+    [
+        ("survey", "kernel", "v1.34.12", "v1.35.12", "failCgroupV1", "true"),
+        ("survey", "dry-run", "v1.34.12", "v1.35.12", "spec.hostnameOverride", "web.example"),
+        ("resize", "steps", "v1.34.12", "v1.35.12", "Started", "Container started"),
+        ("survey", "kernel", "v1.36.5", "v1.37.1", "memoryThrottlingFactor", "absent"),
+        ("survey", "kernel", "v1.36.5", "v1.37.1", "status.qosClass", "Guaranteed"),
+        ("ephemeral-storage", "steps", "v1.36.5", "v1.37.1", "outcome", "evicted"),
+        ("survey", "dry-run", "v1.37.1", "v1.38.0-rc.0", "response", "rejected: spec.initContainers"),
+    ],
+)
+def test_the_reference_shows_changes_that_no_stage_declares(experiment, stage, old, new, path, value):
+    found = compare_reference(f"experiments/{experiment}", stage, old, new)
+    assert any(entry.path == path and entry.b.startswith(value) for entry in found)
