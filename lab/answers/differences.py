@@ -19,6 +19,7 @@ ACCEPTED = "accepted"
 REJECTED = "rejected"
 RESPONSE = "response"
 OUTCOME = "outcome"
+REPLICAS = "the number of admitted replicas"
 CLASS = "status.qosClass"
 _OWNERS = {Source.DRY_RUN: "", Source.POD: "", Source.EVENTS: "event", Source.KUBELET: "kubelet"}
 _OF_A_MOMENT = ("status.conditions", "spec.taints")
@@ -74,6 +75,8 @@ class Difference:
     @property
     def is_relief(self) -> bool:
         """Whether it is the first version that rejects or ends the pod, and not the second."""
+        if self.path == REPLICAS:
+            return int(self.a) < int(self.b)
         return self.impact <= Impact.FAILURE and self.b in (ACCEPTED, "Pending", "Running", "Succeeded")
 
     @property
@@ -109,6 +112,9 @@ def compare_answers(a: Answers, b: Answers) -> list[Difference]:
 def _compare(source: Source, a: Answer, b: Answer) -> Iterator[_Found]:
     if source in (Source.DRY_RUN, Source.WORKLOAD):
         yield from _compare_responses(a.content, b.content)
+    elif source is Source.QUOTA:
+        for found in compare_paths({REPLICAS: a.content["admitted"]}, {REPLICAS: b.content["admitted"]}):
+            yield found, Impact.REJECTION, False
     elif source is Source.ACTION:
         # The stage declares whether an action was accepted. Its wording may quote the state of the moment.
         if (a.content["rejection"] is None) == (b.content["rejection"] is None):

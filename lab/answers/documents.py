@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.answers.noise import remove_node_noise, remove_noise
+from lab.answers.noise import mask_generated_name, remove_node_noise, remove_noise
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, Raw
 from lab.stages import dry_run
@@ -23,6 +23,7 @@ class Source(enum.StrEnum):
     KUBELET = "kubelet configuration"
     DRY_RUN = "dry run"
     WORKLOAD = "workload"
+    QUOTA = "quota"
     ACTION = "action"
     EVENTS = "events"
     POD = "pod"
@@ -100,6 +101,8 @@ def _read_file(file: str, text: str, steps: Mapping[str, str]) -> Iterator[tuple
 def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]:
     """The ``original`` is the pod as the user wrote it, and the ``owner`` its Deployment or other workload."""
     yield Request(Source.DRY_RUN, record["pod"]), Answer(_read_dry_run(record["original"]), file)
+    if replicas := record.get("replicas"):
+        yield Request(Source.QUOTA, record["pod"]), Answer({"admitted": replicas["admitted"]}, file)
     if "owner" in record:
         yield Request(Source.WORKLOAD, record["pod"]), Answer(_read_dry_run(record["owner"]), file)
 
@@ -107,7 +110,7 @@ def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]
 def _read_dry_run(response: JSON) -> JSON:
     content = _read_response(response["exit_status"], response["stderr"])
     if not response["exit_status"]:
-        content["object"] = remove_noise(json.loads(response["stdout"]))
+        content["object"] = remove_noise(json.loads(mask_generated_name(response["stdout"])))
     return content
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from typing import Any
 
@@ -55,6 +56,13 @@ def remove_node_noise(node: dict[str, Any]) -> dict[str, Any]:
             owner = owner.get(parent, {})
         owner.pop(key, None)
     return kept
+
+
+def mask_generated_name(text: str) -> str:
+    """Mask the random part of an object's name, wherever its JSON repeats it, as the labels of a Job do."""
+    metadata = json.loads(text).get("metadata", {})
+    prefix = metadata.get("generateName")
+    return text.replace(metadata["name"], f"{prefix}ID") if prefix and metadata.get("name") else text
 
 
 def _mask(text: str) -> str:

@@ -215,7 +215,11 @@ def _try_renderings(
     # The search reports that it takes only one version.
     if len(groups) < 2 or flags.find_limit:
         return _try_on_nodes(workloads, skipped, flags, nodes)
-    console.show("A chart renders different pods for these versions, so each runs its own.", "yellow")
+    console.show(
+        "A chart renders different pods for these versions, so each runs its own. The groups below are not compared "
+        "with each other: for that, pass the output of `helm template`.",
+        "yellow",
+    )
     codes = []
     for versions, own in groups:
         console.show(f"\nRendered for {versions}:", "bold")

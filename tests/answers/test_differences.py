@@ -52,6 +52,23 @@ def test_the_order_of_the_reasons_for_a_rejection_is_noise():
     assert compare(submit(stderr=INVALID), submit(stderr=reversed_reasons)) == []
 
 
+def test_a_generated_name_is_noise_wherever_it_is_repeated():
+    def submit_job(name):
+        job = {"metadata": {"generateName": "hook-", "name": name}, "spec": {"labels": {"job-name": name}}}
+        response = {"exit_status": 0, "stdout": json.dumps(job), "stderr": ""}
+        return {"admission-001.json": json.dumps({"pod": "hook", "original": response, "owner": response})}
+
+    assert compare(submit_job("hook-x7k2p"), submit_job("hook-b4d9q")) == []
+
+
+def test_fewer_admitted_replicas_are_a_rejection():
+    record = json.loads(submit({})["admission-001.json"])
+    old, new = ({"admission-001.json": json.dumps(record | {"replicas": {"admitted": number}})} for number in (3, 1))
+
+    [found] = compare_answers(read_answers(old), read_answers(new))
+    assert (found.a, found.b, found.impact, found.is_breaking) == ("3", "1", Impact.REJECTION, True)
+
+
 def test_a_dropped_field_comes_before_a_warning():
     assert compare(submit({"a": 1}), submit({}, "Warning: a is gone\n")) == [
         ("spec.a", "1", "absent", Impact.FIELD, False),

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from lab.answers.differences import Impact
 from lab.answers.documents import Source
+from lab.answers.paths import ABSENT
 from lab.cli.experiments.jobs import Job, name_experiment, withholds_values
 from lab.cli.experiments.pairs import Pair
 from lab.report import diff
@@ -49,10 +50,15 @@ class Change:
 
     @property
     def identity(self) -> Hashable:
-        """What it has in common with the same change in another experiment. Reports are only named, without values."""
+        """What it has in common with the same change in another experiment.
+
+        For a field of the status that only one version has, that is its presence: its value differs from pod to pod.
+        """
         quantity = self.quantity
-        values = () if quantity.impact is Impact.REPORT else (frozenset(quantity.a), frozenset(quantity.b))
-        return self.pair.before.cell, self.pair.now.cell, quantity.subject, values
+        sides = [frozenset(quantity.a), frozenset(quantity.b)]
+        if quantity.subject.startswith("status.") and {ABSENT} in sides:
+            sides = [side & {ABSENT} for side in sides]
+        return self.pair.before.cell, self.pair.now.cell, quantity.subject, tuple(sides)
 
 
 @dataclass(frozen=True, slots=True)

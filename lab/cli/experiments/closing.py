@@ -73,9 +73,9 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
         _show_rows(before, now, listed)
     if reports:
         subjects = join_subjects(row.quantity.subject for row in reports)
-        folder = reports[0].example.pair.now.folder
         console.show(f"Settings, statuses and messages that changed: {subjects}. For their values, run:")
-        console.show_line(f"  lab diff {shlex.join([before, now])} --experiment {shlex.quote(str(folder))} --verbose")
+        for folder in dict.fromkeys(str(row.example.pair.now.folder) for row in reports):
+            console.show_line(f"  {shlex.join(['lab', 'diff', before, now, '--experiment', folder, '--verbose'])}")
     if findings.not_repeated:
         differences = count(len(findings.not_repeated), "difference")
         names = ", ".join(dict.fromkeys(name_experiment(change.pair.now.folder) for change in findings.not_repeated))

@@ -57,7 +57,7 @@ def show(capsys, monkeypatch):
     def run(*names, raws=(RAW,)):
         workloads = [WORKLOADS[name] for name in names]
         readings = [
-            SimpleNamespace(raw=raw.copy, observation=stage.parse(raw), cell=SimpleNamespace(version=f"v{number}"))
+            SimpleNamespace(raw=raw.copy, observation=stage.parse(raw), cell=SimpleNamespace(version=f"v1.3{number}.0"))
             for number, raw in enumerate(raws, start=1)
         ]
         titles = {make_pod_name(workload): workload.title for workload in workloads}

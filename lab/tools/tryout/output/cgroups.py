@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from lab.answers.differences import Impact
 from lab.core.formatting import MIB, count, format_gib, group_pairs
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
@@ -16,7 +17,7 @@ from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
 from lab.tools.tryout.output import comparison, quotas, substitutions
 from lab.tools.tryout.output.comparison import Comparison
-from lab.tools.tryout.output.differences import VersionDifferences
+from lab.tools.tryout.output.differences import Finding, VersionDifferences
 from lab.tools.tryout.output.measured import MeasuredPod, read_pods
 from lab.tools.tryout.output.table import Line
 from lab.tools.why.terminal import show_tree
@@ -48,8 +49,10 @@ def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str], differences:
         for pod in pods:
             _show_pod(pod)
         return
-    comparisons = comparison.add_differences({pod.title: pod.compare_versions() for pod in pods}, differences)
-    comparison.show(comparisons, versions, comparison.SETTINGS, differences)
+    comparisons = {pod.title: pod.compare_versions() for pod in pods}
+    measured = {pod.title: _describe_finding(pod) for pod in pods if comparisons[pod.title] is Comparison.DIFFERENT}
+    comparisons = comparison.add_differences(comparisons, differences)
+    comparison.show(comparisons, versions, comparison.SETTINGS, differences, measured)
     is_brief = len(pods) > HANDFUL and not console.is_verbose()
     folded = []
     for pod in sorted(pods, key=lambda pod: comparisons[pod.title]):
@@ -59,6 +62,12 @@ def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str], differences:
             _show_pod(pod, differences.list_fields(pod.title))
     if folded:
         _show_folded(folded, versions, has_others=len(folded) < len(pods))
+
+
+def _describe_finding(pod: MeasuredPod) -> Finding:
+    differing = pod.compare_values().count(Comparison.DIFFERENT)
+    text = f"another value in {count(differing, 'row')} of its table" if differing else "another admission or class"
+    return Finding(text, Impact.RESOURCES)
 
 
 def _show_folded(pods: Sequence[MeasuredPod], versions: Sequence[str], *, has_others: bool) -> None:

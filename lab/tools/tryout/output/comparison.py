@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Hashable, Mapping, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
+from lab.answers.differences import Impact
 from lab.core.formatting import group_pairs
 from lab.core.texts import printable
+from lab.core.version import Version
 from lab.terminal import console
 from lab.tools.tryout.output.advice import Answer
-from lab.tools.tryout.output.differences import VersionDifferences
+from lab.tools.tryout.output.differences import Finding, VersionDifferences
 from lab.workloads.watch.outcome import Cause, Outcome
 
 
@@ -40,6 +43,13 @@ OUTCOMES = Scope(
     "That covers their start, this watch and their shutdown, without traffic. For their cgroups, omit --real-images.",
 )
 MAX_LINES = 8
+_OUTCOME_WORDS = {
+    Outcome.FAILED: "failed",
+    Outcome.NOT_READY: "not ready",
+    Outcome.UNKNOWN: "undecided",
+    Outcome.READY: "ready",
+    Outcome.COMPLETED: "completed",
+}
 _KINDS_OF_FAILURE = frozenset(
     {Cause.ENDED_BY_KUBELET, Cause.OOM_KILL, Cause.PROBE_KILL, Cause.HOOK_KILL, Cause.START_ERROR, Cause.DEADLINE}
 )
@@ -57,17 +67,31 @@ def compare(results: Sequence[Hashable]) -> Comparison:
 
 
 def add_differences(pods: Mapping[str, Comparison], differences: VersionDifferences) -> dict[str, Comparison]:
-    """Return the comparisons by title, with every pod as different whose answers differ in more than reports."""
-    return {**pods, **dict.fromkeys(differences.describe_worst(), Comparison.DIFFERENT)}
+    """Return the comparisons by title. A pod also differs if its answers do, and is not the same without them."""
+    if differences.unreadable:
+        pods = {title: min(comparison, Comparison.UNKNOWN) for title, comparison in pods.items()}
+    return {**pods, **dict.fromkeys(differences.find_worst({}), Comparison.DIFFERENT)}
 
 
 def show_outcomes(answers: Mapping[str, Mapping[str, Answer]], differences: VersionDifferences) -> None:
     """Print the opening of ``--real-images``. The answers are by title and version."""
     pods = {}
+    measured = {}
     for title, by_version in answers.items():
         pods[title] = compare([_identify_outcome(answer) for answer in by_version.values()])
+        if pods[title] is Comparison.DIFFERENT:
+            measured[title] = _describe_outcomes(by_version)
     versions = list(next(iter(answers.values())))
-    show(add_differences(pods, differences), versions, OUTCOMES, differences)
+    show(add_differences(pods, differences), versions, OUTCOMES, differences, measured)
+
+
+def _describe_outcomes(by_version: Mapping[str, Answer]) -> Finding:
+    """The paragraph of the pod has the causes."""
+    outcomes = {version: by_version[version].assessment.outcome for version in sorted(by_version, key=Version.parse)}
+    words = [f"{_OUTCOME_WORDS[outcome]} on {version}" for version, outcome in outcomes.items()]
+    remark = ", in different ways" if len(set(outcomes.values())) == 1 else ""
+    is_breaking = any(after < min(before, Outcome.UNKNOWN) for before, after in pairwise(outcomes.values()))
+    return Finding(", ".join(words) + remark, Impact.FAILURE, is_breaking)
 
 
 def _identify_outcome(answer: Answer) -> Hashable:
@@ -81,9 +105,16 @@ def _identify_outcome(answer: Answer) -> Hashable:
 
 
 def show(
-    pods: Mapping[str, Comparison], versions: Sequence[str], scope: Scope, differences: VersionDifferences
+    pods: Mapping[str, Comparison],
+    versions: Sequence[str],
+    scope: Scope,
+    differences: VersionDifferences,
+    measured: Mapping[str, Finding],
 ) -> None:
-    """Print the opening for pods by title: what breaks, and what was compared. A single version has none."""
+    """Print the opening for pods by title: what breaks, and what was compared. A single version has none.
+
+    ``measured`` has a finding for each pod whose outcomes or cgroups differ.
+    """
     if len(versions) < 2:
         return
     titles = group_pairs((comparison, title) for title, comparison in pods.items())
@@ -92,7 +123,9 @@ def show(
     same = titles.get(Comparison.SAME, [])
     console.show("")
     if different:
-        _show_different(different, len(pods), where, differences)
+        heading = f"{_count_pods(different, len(pods), ('differs', 'differ'))} between {where}."
+        console.show(printable(heading), "bold")
+        _show_findings(differences.find_worst(measured))
     if same:
         subject = _count_pods(same, len(pods), ("has", "have"))
         console.show(printable(f"{subject} {scope.same} on {where}."), "" if different else "bold")
@@ -100,19 +133,17 @@ def show(
         console.show(printable(f"Not compared, for lack of an answer on some version: {', '.join(unknown)}."), "yellow")
     if rejected := titles.get(Comparison.REJECTED):
         console.show(printable(f"Rejected by {where}: {', '.join(rejected)}."), "red")
+    if differences.unreadable:
+        console.show(f"These raw files cannot be read: {', '.join(differences.unreadable)}.", "yellow")
     console.show(scope.left_out, "dim")
     differences.show_reports()
 
 
-def _show_different(titles: Sequence[str], total: int, where: str, differences: VersionDifferences) -> None:
-    """Print a line for the worst difference of each pod. The others are named, and have their own paragraphs."""
-    lines = dict(list(differences.describe_worst().items())[:MAX_LINES])
-    others = [title for title in titles if title not in lines]
-    names = f": {', '.join(others)}" if not lines and total > 1 else ""
-    console.show(printable(f"{_count_pods(titles, total, ('differs', 'differ'))} between {where}{names}."), "bold")
-    for title, line in lines.items():
-        console.show(printable(f"{title}: {line.text}."), line.style)
-    if lines and others:
+def _show_findings(findings: Mapping[str, Finding]) -> None:
+    titles = list(findings)
+    for title in titles[:MAX_LINES]:
+        console.show(printable(f"{title}: {findings[title].text}."), "red" if findings[title].is_breaking else "")
+    if others := titles[MAX_LINES:]:
         console.show(printable(f"Also different: {', '.join(others)}."))
 
 

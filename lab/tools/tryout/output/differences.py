@@ -11,9 +11,23 @@ from lab.answers.differences import CLASS, OUTCOME, RESPONSE, Difference, Impact
 from lab.answers.documents import read_answers
 from lab.answers.subjects import join_subjects
 from lab.core.texts import printable
+from lab.core.version import Version
 from lab.results.reading import Reading
 from lab.terminal import console
 from lab.tools.tryout.output.table import Line
+
+
+class Finding(NamedTuple):
+    """A difference of a pod, as a line of the opening says it."""
+
+    text: str
+    impact: Impact
+    is_breaking: bool = False
+
+    @property
+    def rank(self) -> tuple[bool, Impact]:
+        """What a later version rejects or ends comes first."""
+        return not self.is_breaking, self.impact
 
 
 class _Entry(NamedTuple):
@@ -26,38 +40,49 @@ class _Entry(NamedTuple):
     def describe(self) -> str:
         """Return words such as ``Running on v1.36.5, evicted on v1.37.1``. A rejection has its reasons elsewhere."""
         difference = self.difference
-        values = difference.short_values
+        values = list(difference.short_values)
+        if difference.path == RESPONSE:
+            values[0] += " by the API server"
         sides = ", ".join(f"{value} on {version}" for value, version in zip(values, self.versions, strict=True))
         return sides if difference.path in (RESPONSE, OUTCOME, CLASS) else f"{difference.path} is {sides}"
 
 
 @dataclass(frozen=True, slots=True)
 class VersionDifferences:
-    """The differences between each version and the next, the worst first."""
+    """The differences between each version and the next, and the raw files that could not be compared."""
 
     entries: Sequence[_Entry] = ()
+    unreadable: Sequence[str] = ()
 
     @classmethod
     def read(cls, runs: Sequence[Reading], titles: Mapping[str, str]) -> VersionDifferences:
         """Compare the runs. ``titles`` has the user's pods by name."""
         if len(runs) < 2:
             return cls()
-        answers = [(run.cell.version, read_answers(run.raw())) for run in runs]
+        by_version = {run.cell.version: read_answers(run.raw()) for run in runs}
         entries = []
-        for (before, old), (after, new) in pairwise(answers):
-            for difference in compare_answers(old, new):
+        for before, after in pairwise(sorted(by_version, key=Version.parse)):
+            for difference in compare_answers(by_version[before], by_version[after]):
                 pod = difference.request.pod
                 if pod in titles or not pod:
                     entries.append(_Entry(titles.get(pod, ""), (before, after), difference))
-        return cls(sorted(entries, key=_rank))
+        unreadable = [f"{file} of {version}" for version, answers in by_version.items() for file in answers.unreadable]
+        return cls(entries, unreadable)
 
-    def describe_worst(self) -> dict[str, Line]:
-        """Return the worst difference of each pod that has one beyond its status and events, by title."""
-        lines: dict[str, Line] = {}
+    def find_worst(self, measured: Mapping[str, Finding]) -> dict[str, Finding]:
+        """Return the worst finding of each pod that differs in more than its status and events, the worst first.
+
+        ``measured`` has what the lab's own measurements found, by title.
+        """
+        findings = []
         for entry in self.entries:
-            if entry.difference.impact is not Impact.REPORT:
-                lines.setdefault(entry.title, Line(entry.describe(), "red" if entry.difference.is_breaking else ""))
-        return lines
+            difference = entry.difference
+            if difference.impact is not Impact.REPORT:
+                findings.append((entry.title, Finding(entry.describe(), difference.impact, difference.is_breaking)))
+        worst: dict[str, Finding] = {}
+        for title, finding in sorted([*findings, *measured.items()], key=lambda item: item[1].rank):
+            worst.setdefault(title, finding)
+        return worst
 
     def list_fields(self, title: str) -> list[Line]:
         """Return the fields of a pod or its workload that are stored differently."""
@@ -74,12 +99,6 @@ class VersionDifferences:
         elif subjects := [entry.difference.subject for entry in reports if not entry.difference.is_timed]:
             text = f"Settings, statuses and messages that differ: {join_subjects(subjects, 4)}. --verbose lists them."
             console.show(printable(text), "dim")
-
-
-def _rank(entry: _Entry) -> tuple[bool, Impact]:
-    """What a later version rejects or ends comes first."""
-    difference = entry.difference
-    return not difference.is_breaking, difference.impact
 
 
 def _describe_report(entry: _Entry) -> str:

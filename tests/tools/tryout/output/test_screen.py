@@ -61,7 +61,7 @@ def show(capsys, monkeypatch):
     def run(*names, raws=(RAW,), known=WORKLOADS):
         workloads = [known[name] for name in names]
         readings = [
-            SimpleNamespace(raw=raw.copy, observation=stage.parse(raw), cell=SimpleNamespace(version=f"v{number}"))
+            SimpleNamespace(raw=raw.copy, observation=stage.parse(raw), cell=SimpleNamespace(version=f"v1.3{number}.0"))
             for number, raw in enumerate(raws, start=1)
         ]
         titles = {make_pod_name(workload): workload.title for workload in workloads}
@@ -89,15 +89,17 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
     restarted = dict(RAW)
     name = make_pod_name(WORKLOADS["wrong-port"])
     edit_pod(restarted, "pods-1.json", name, {"status.containerStatuses.0.restartCount": 1})
-    row = re.compile(r"^wrong-port/(app(?: v\d)?)", re.MULTILINE)
+    row = re.compile(r"^wrong-port/(app(?: v[\d.]+)?)", re.MULTILINE)
 
     assert row.findall(show("wrong-port", raws=[RAW, RAW])) == ["app"]
-    assert row.findall(show("wrong-port", raws=[RAW, restarted])) == ["app v1", "app v2"]
+    assert row.findall(show("wrong-port", raws=[RAW, restarted])) == ["app v1.31.0", "app v1.32.0"]
 
 
 def test_several_versions_open_with_their_comparison(show):
     screen = show("unused", "used", raws=[RAW, RAW])
-    assert screen.lstrip().startswith("2 of 2 pods have the same admission, stored spec and outcome on v1 and v2.\n")
+    assert " ".join(screen.split()).startswith(
+        "2 of 2 pods have the same admission, stored spec and outcome on v1.31.0 and v1.32.0."
+    )
 
 
 def test_the_node_is_a_detail_but_what_a_good_outcome_could_not_see_is_not(show, caplog):
