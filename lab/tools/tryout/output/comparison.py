@@ -40,7 +40,7 @@ SETTINGS = Scope(
 )
 OUTCOMES = Scope(
     "the same admission, stored spec and outcome",
-    "That covers their start, this watch and their shutdown, without traffic. For their cgroups, omit --real-images.",
+    "The outcome is that of this watch, without traffic. The pods' shutdown and cgroups were not compared.",
 )
 MAX_LINES = 8
 _OUTCOME_WORDS = {
@@ -118,7 +118,7 @@ def show(
     if len(versions) < 2:
         return
     titles = group_pairs((comparison, title) for title, comparison in pods.items())
-    where = " and ".join(versions)
+    where = f"{', '.join(versions[:-1])} and {versions[-1]}"
     different = titles.get(Comparison.DIFFERENT, [])
     same = titles.get(Comparison.SAME, [])
     console.show("")

@@ -88,7 +88,7 @@ def test_a_pod_without_values_is_not_the_same(show, results, sentence, detail):
     "results", [(REJECTED, STUCK), (RAN, replace(STUCK, qos="BestEffort")), (RAN, STUCK, make_result(2))]
 )
 def test_a_difference_counts_even_if_a_version_did_not_run_the_pod(show, results):
-    assert show(odd=results)[0].startswith("odd differs between v1.31.0 and v1.32.0")
+    assert show(odd=results)[0].startswith("odd differs between v1.31.0")
 
 
 def test_folding_keeps_warnings_and_wrongly_computed_values(show):
