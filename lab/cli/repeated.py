@@ -52,6 +52,10 @@ class WarningCommand(TyperCommand):
             raise UsageError(f"`lab diff` takes two versions as separate arguments, without a comma:\n  {command}")
 
     def _check_operands(self, args: list[str]) -> None:
+        """After an unknown option, nobody can tell its value from an operand. The parser then names the option."""
+        known = {name for option in self.params for name in (*option.opts, *option.secondary_opts)}
+        if any(arg.startswith("--") and arg.partition("=")[0] not in known for arg in args):
+            return
         value_options = []
         for option in self.params:
             if isinstance(option, TyperOption) and not (option.is_flag or option.count):
