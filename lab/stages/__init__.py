@@ -28,7 +28,8 @@ class _Registry(Mapping[str, Stage]):
     """All stages by name. A stage for workloads is imported when it is first looked up."""
 
     def __init__(self) -> None:
-        self.loaded = {stage.name: stage for stage in (*STAGES, dry_run.STAGE)}
+        # After another stage, the dry runs would first have to wait for the deletion of its pods.
+        self.loaded = {stage.name: stage for stage in (dry_run.STAGE, *STAGES)}
         self._names = (*self.loaded, *WORKLOAD_STAGES)
 
     def __getitem__(self, name: str) -> Stage:
