@@ -1,9 +1,4 @@
-"""List the differences between the answers of two attempts, with what each one does to a pod.
-
-Some answers follow from the request alone: a response of the API server, a stored spec, the kubelet's configuration,
-or the status of a pod that has been running since its start. Others show a moment: whether a container that keeps
-crashing is running or waiting depends on when the lab looked. A difference in those ``is_timed``.
-"""
+"""List the differences between the answers of two attempts, with what each one does to a pod."""
 
 from __future__ import annotations
 
@@ -41,6 +36,17 @@ class Impact(enum.IntEnum):
     """The cluster reports something else: in a status, an event, a warning or its settings."""
 
 
+class Timing(enum.Enum):
+    """How far a difference can depend on timing."""
+
+    NONE = enum.auto()
+    """It follows from the request: a response, a stored spec, a setting, or the fields of a steady pod's status."""
+    RACE = enum.auto()
+    """Repetitions can decide it. On 1.37, a steady pod reports a CPU request of 120m, and later one of 104m."""
+    MOMENT = enum.auto()
+    """It shows when the lab looked, as does the state of a container that keeps crashing."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
     """A path at which two answers differ. ``file`` is the raw file of the second one."""
@@ -51,8 +57,13 @@ class Difference:
     a: str
     b: str
     impact: Impact
-    is_timed: bool
+    timing: Timing
     file: str
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether timing can be its cause."""
+        return self.timing is not Timing.NONE
 
     @property
     def reason(self) -> str:
@@ -88,8 +99,9 @@ class Difference:
         return f"{self.general_path} ({owner})" if owner else self.general_path
 
 
-_Found = tuple[PathDifference, Impact, bool]
-"""A difference, its impact, and whether it is timed."""
+_OUTCOME_TIMING = {Impact.REJECTION: Timing.NONE, Impact.FAILURE: Timing.RACE, Impact.REPORT: Timing.MOMENT}
+_Found = tuple[PathDifference, Impact, Timing]
+"""A difference, its impact, and its timing."""
 
 
 def list_common(a: Answers, b: Answers) -> list[Request]:
@@ -102,9 +114,9 @@ def compare_answers(a: Answers, b: Answers) -> list[Difference]:
     differences = []
     for request in list_common(a, b):
         second = b.by_request[request]
-        for found, impact, is_timed in _compare(request.source, a.by_request[request], second):
+        for found, impact, timing in _compare(request.source, a.by_request[request], second):
             fields = found._asdict()
-            difference = Difference(request=request, **fields, impact=impact, is_timed=is_timed, file=second.file)
+            difference = Difference(request=request, **fields, impact=impact, timing=timing, file=second.file)
             differences.append(difference)
     return sorted(differences, key=lambda difference: difference.impact)
 
@@ -114,33 +126,33 @@ def _compare(source: Source, a: Answer, b: Answer) -> Iterator[_Found]:
         yield from _compare_responses(a.content, b.content)
     elif source is Source.QUOTA:
         for found in compare_paths({REPLICAS: a.content["admitted"]}, {REPLICAS: b.content["admitted"]}):
-            yield found, Impact.REJECTION, False
+            yield found, Impact.REJECTION, Timing.NONE
     elif source is Source.ACTION:
         # The stage declares whether an action was accepted. Its wording may quote the state of the moment.
         if (a.content["rejection"] is None) == (b.content["rejection"] is None):
-            yield from ((found, impact, True) for found, impact, _ in _compare_responses(a.content, b.content))
+            yield from ((found, impact, Timing.MOMENT) for found, impact, _ in _compare_responses(a.content, b.content))
     elif source is Source.POD:
         yield from _compare_pods(a.content, b.content)
     elif source is Source.EVENTS:
         yield from _compare_events(a.content, b.content)
     else:
         for found in compare_paths(a.content, b.content):
-            yield found, Impact.REPORT, found.path.startswith(_OF_A_MOMENT)
+            yield found, Impact.REPORT, Timing.MOMENT if found.path.startswith(_OF_A_MOMENT) else Timing.NONE
 
 
 def _compare_responses(a: JSON, b: JSON) -> Iterator[_Found]:
     old = _format_response(a)
     new = _format_response(b)
     if (old == ACCEPTED) != (new == ACCEPTED):
-        yield PathDifference(RESPONSE, RESPONSE, old, new), Impact.REJECTION, False
+        yield PathDifference(RESPONSE, RESPONSE, old, new), Impact.REJECTION, Timing.NONE
         return
     if old != new:
-        yield PathDifference("rejection", "rejection", old, new), Impact.REPORT, False
+        yield PathDifference("rejection", "rejection", old, new), Impact.REPORT, Timing.NONE
     if a["warnings"] != b["warnings"]:
         texts = ("; ".join(response["warnings"]) or ABSENT for response in (a, b))
-        yield PathDifference("warnings", "warnings", *texts), Impact.REPORT, False
+        yield PathDifference("warnings", "warnings", *texts), Impact.REPORT, Timing.NONE
     for found in compare_paths(a.get("object", {}), b.get("object", {})):
-        yield found, _rate_path(found.path), False
+        yield found, _rate_path(found.path), Timing.NONE
 
 
 def _format_response(response: JSON) -> str:
@@ -160,14 +172,16 @@ def _compare_pods(a: JSON, b: JSON) -> Iterator[_Found]:
     old, new = map(describe_outcome, statuses)
     if old != new:
         impact = min(map(_rate_outcome, statuses))
-        yield PathDifference(OUTCOME, OUTCOME, old, new), impact, impact is not Impact.REJECTION
+        yield PathDifference(OUTCOME, OUTCOME, old, new), impact, _OUTCOME_TIMING[impact]
     is_steady = _is_steady(a) and _is_steady(b)
     for found in compare_paths(a, b):
         impact = _rate_path(found.path)
         if impact is not Impact.REPORT:
-            yield found, impact, False
+            yield found, impact, Timing.NONE
+        elif is_steady:
+            yield found, impact, Timing.NONE if ABSENT in (found.a, found.b) else Timing.RACE
         elif old == new:
-            yield found, impact, not is_steady
+            yield found, impact, Timing.MOMENT
 
 
 def describe_outcome(status: JSON) -> str:
@@ -210,4 +224,4 @@ def _compare_events(a: JSON, b: JSON) -> Iterator[_Found]:
         kind, _, reason = name.partition(" ")
         is_reworded = kind == "Normal" and old and new and old.isdisjoint(new)
         texts = (" | ".join(sorted(messages)) if messages else ABSENT for messages in (old, new))
-        yield PathDifference(reason, reason, *texts), Impact.REPORT, not is_reworded
+        yield PathDifference(reason, reason, *texts), Impact.REPORT, Timing.NONE if is_reworded else Timing.RACE

@@ -96,6 +96,12 @@ def test_only_the_status_of_an_undisturbed_pod_is_certain(last_state, is_timed):
     ]
 
 
+def test_a_value_in_a_status_is_never_certain():
+    """Two runs of 1.37 reported these CPU requests for the same pod."""
+    old, new = (list_pod(RUNNING | {"resources": {"cpu": cpu}}) for cpu in ("120m", "104m"))
+    assert compare(old, new) == [("status.resources.cpu", "120m", "104m", Impact.REPORT, True)]
+
+
 def test_new_wording_is_certain_and_a_new_event_is_not():
     old = list_events(("Normal", "Pulled", "took 1.5s"), ("Normal", "Started", "Started container"))
     new = list_events(

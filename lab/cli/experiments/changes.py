@@ -14,8 +14,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from lab.answers.differences import Impact
-from lab.answers.documents import Source
+from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
 from lab.cli.experiments.jobs import Job, name_experiment, withholds_values
 from lab.cli.experiments.pairs import Pair
@@ -127,10 +126,7 @@ def _read_observed(job: Job) -> dict[str, Reading]:
 
 
 def _is_momentary(quantity: diff.Quantity) -> bool:
-    answer = quantity.answer
-    if answer is None or answer.request.source is Source.EVENTS:
-        return False
-    return answer.is_timed and answer.impact is Impact.REPORT
+    return quantity.answer is not None and quantity.answer.timing is Timing.MOMENT
 
 
 def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
