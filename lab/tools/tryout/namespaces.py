@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON
 from lab.experiment import NAMESPACE
@@ -52,6 +52,24 @@ def list_warnings(workload: Workload, namespace: Namespace) -> list[str]:
         if obj["kind"] == "LimitRange" and obj not in workload.context:
             warnings.append(f"{cite(obj)} also applies to it, because they share a namespace")
     return warnings
+
+
+def merge_warnings(workloads: Sequence[Workload]) -> list[Workload]:
+    """Keep a warning that several workloads share only on the first of them, and name the others there."""
+    sharing: dict[str, list[Workload]] = {}
+    for workload in workloads:
+        for warning in workload.warnings:
+            sharing.setdefault(warning.text, []).append(workload)
+    merged = []
+    for workload in workloads:
+        warnings = []
+        for warning in workload.warnings:
+            first, *others = sharing[warning.text]
+            suffix = f" (also for {', '.join(other.name for other in others)})" if others else ""
+            if workload is first:
+                warnings.append(warning._replace(text=warning.text + suffix))
+        merged.append(replace(workload, warnings=tuple(warnings)))
+    return merged
 
 
 def prepare_service(service: Object) -> JSON:

@@ -1,13 +1,17 @@
 """Where `lab try --real-images` runs pods that have Services, and which hosts they can reach."""
 
+from dataclasses import replace
+
 import pytest
 import yaml
 
 from lab.core.model import UsageError
-from lab.manifest.workloads import PROGRAM_KINDS
+from lab.manifest.workloads import PROGRAM_KINDS, ScopeWarning
 from lab.tools.inputs.load import collect_workloads
 from lab.tools.inputs.walk import Walker
 from lab.tools.tryout import adhoc
+from lab.tools.tryout.namespaces import merge_warnings
+from tests.helpers.manifests import parse_workloads
 
 
 def build_pod(name, namespace=None, hosts=(), **container):
@@ -118,3 +122,16 @@ def test_an_archive_that_no_pod_uses_is_only_for_a_kept_cluster(load):
     assert adhoc.add_archives(experiment, archives, keep=False)[1] == {}
     with pytest.raises(UsageError, match="two archives"):
         adhoc.add_archives(experiment, {"b:1": "b.tar", "docker.io/library/b:1": "c.tar"}, keep=True)
+
+
+def test_a_warning_that_workloads_share_is_kept_once():
+    pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: %s}\nspec: {containers: [{name: app, image: app}]}"
+    first, second, third = parse_workloads("\n---\n".join(pod % name for name in "abc"), "pods.yaml")
+    shared = ScopeWarning("shared")
+    workloads = [
+        replace(first, warnings=(shared,)),
+        replace(second, warnings=(shared, ScopeWarning("own"))),
+        replace(third, warnings=(shared,)),
+    ]
+    texts = [[warning.text for warning in workload.warnings] for workload in merge_warnings(workloads)]
+    assert texts == [["shared (also for b, c)"], ["own"], []]

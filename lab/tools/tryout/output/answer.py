@@ -11,7 +11,7 @@ from lab.results.reading import Reading
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
-from lab.tools.tryout import adhoc
+from lab.tools.tryout import adhoc, namespaces
 from lab.tools.tryout.output import cgroups, images, limit
 
 
@@ -19,7 +19,7 @@ def show(
     workloads: Sequence[Workload], by_stage: Mapping[str, Sequence[Reading]], *, real_images: bool, find_limit: bool
 ) -> int:
     """Print the answer, and return an exit code."""
-    workloads = adhoc.add_namespace_warnings(workloads)
+    workloads = namespaces.merge_warnings(adhoc.add_namespace_warnings(workloads))
     titles = _choose_titles(workloads)
     if find_limit:
         return limit.show(workloads, titles, by_stage)
