@@ -302,7 +302,7 @@ class Admission:
         if self.dropped:
             fields = ", ".join(self.dropped)
             lines.append(f"the API server dropped {fields}, as it does with the fields of a feature that is disabled")
-        if self.replicas and self.replicas["wanted"] > 1:
+        if self.replicas and (self.replicas["wanted"] > 1 or self.replicas["rejection"]):
             lines.append(_describe_replicas(self.replicas))
         if self.rollout and self.qos:
             lines.append(self.rollout)

@@ -243,6 +243,7 @@ def test_the_original_and_its_replicas_are_admitted_once_in_their_quota_namespac
         (2, replace(CREATED, exit_status=0, stderr=""), "2 of 2 replicas fit"),
         (999, replace(CREATED, exit_status=0, stderr=""), "2 of 999 .*no more were tried"),
         (1, replace(CREATED, exit_status=0, stderr="", stdout="pod/web-1-1\n"), ""),
+        (1, replace(CREATED, stdout=""), "0 of 1 replicas fit: exceeded quota.*"),
     ],
 )
 def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
