@@ -24,10 +24,10 @@ from lab.core.model import (
     combine_exit_codes,
 )
 from lab.core.texts import printable
-from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
+from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Object, Workload
 from lab.rules.validation import find_validation_errors
 from lab.terminal import console
-from lab.tools.common.unevaluated import Omissions, Unevaluated, UnevaluatedReason
+from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
 from lab.tools.inputs.load import collect_workloads
 from lab.tools.inputs.walk import Walker
 from lab.tools.tryout import renderings
@@ -140,20 +140,23 @@ def try_pod(
     flags = TryFlags.from_arguments(locals())
     nodes = NodeFlags.from_arguments(locals())
     check_flags(flags, nodes)
-    workloads, skipped, omissions = _read_workloads(flags)
+    workloads, skipped, walker = _read_workloads(flags)
     if live:
-        code = _try_on_cluster(workloads, skipped, flags)
+        code = _try_on_cluster(workloads, walker.scopes.objects, flags)
+        show_unevaluated(skipped)
     else:
         code = _try_renderings(workloads, skipped, flags, nodes)
-    show_last_line(skipped, omissions)
+    show_last_line(skipped, walker.omissions)
     return code
 
 
-def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluated], Omissions]:
-    """Return the workloads of the input, and what the answer will not cover."""
+def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluated], Walker]:
+    """Return the workloads of the input, what the answer will not cover, and the walker that read them."""
     # With --live, -n only selects where the dry run takes place.
     namespace = None if flags.live else flags.namespace
     extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
+    if flags.live:
+        extra_kinds = (ACCOUNT, "Namespace")
     walker = Walker(flags.paths, "try", namespace, extra_kinds, render=flags.render, minors=_list_minors(flags))
     source = "<stdin>" if flags.paths == ["-"] else ", ".join(flags.paths)
     workloads = collect_workloads(walker, walker.stream(), source)
@@ -163,7 +166,7 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     skipped = list(walker.unevaluated)
     if flags.live:
         skipped = [entry for entry in skipped if entry.reason is not UnevaluatedReason.ADMISSION]
-    return workloads, skipped, walker.omissions
+    return workloads, skipped, walker
 
 
 def _list_minors(flags: TryFlags) -> tuple[int, ...]:
@@ -194,16 +197,16 @@ def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
     return installed
 
 
-def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags) -> int:
+def _try_on_cluster(workloads: Sequence[Workload], objects: Sequence[Object], flags: TryFlags) -> int:
     from lab.tools.tryout.dry_run import dry_run
 
-    code = dry_run(workloads, _list_kubectl_flags(flags))
-    show_unevaluated(skipped)
-    return code
+    if flags.namespace:
+        workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
+    return dry_run(workloads, _list_kubectl_flags(flags), objects)
 
 
 def _list_kubectl_flags(flags: TryFlags) -> list[str]:
-    values = {"--namespace": flags.namespace, "--context": flags.context, "--kubeconfig": flags.kubeconfig}
+    values = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
     return [f"{flag}={value}" for flag, value in values.items() if value]
 
 

@@ -198,6 +198,11 @@ class ClusterReader:
         args = ("create", "--dry-run=server", "-o", "json", "-f", "-")
         return self._run("the dry run", *args, stdin=json.dumps(pod).encode())
 
+    def lacks(self, kind: str, name: str, namespace: str) -> bool:
+        """Return whether the API server says that an object does not exist; False if access is denied."""
+        result = self._run(kind, "get", "--ignore-not-found", f"--namespace={namespace}", "-oname", "--", kind, name)
+        return result.returncode == 0 and not result.stdout
+
     def _require_cluster(self) -> None:
         """Raise UsageError unless kubectl exists and has a server. Opens no connection."""
         if shutil.which("kubectl") is None:

@@ -179,7 +179,7 @@ class Scopes:
 
     def _should_keep(self, obj: Object, kind: str | None) -> bool:
         if kind == "Namespace":
-            return bool(select_security_labels(obj))
+            return kind in self._kinds or bool(select_security_labels(obj))
         if kind == SERVICE:
             # Knative has a kind of the same name, and every cluster has the Service of its own API.
             name = get_mapping(obj, "metadata").get("name")

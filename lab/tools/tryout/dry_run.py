@@ -14,11 +14,12 @@ from lab.kubernetes.kubectl import REJECTION
 from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
-from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping
+from lab.manifest.workloads import ACCOUNT, NAMESPACED_KINDS, Object, Workload, get_mapping, get_namespace
 from lab.stages.common.admission import format_claim_rejection, format_rejection, list_warnings
 from lab.stages.common.quota_records import EXCEEDED
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
+from lab.tools.tryout.namespaces import get_name, merge_warnings
 from lab.tools.why.computing import explain_stored
 from lab.tools.why.terminal import show_caveats
 
@@ -26,6 +27,12 @@ _INVALID = re.compile(
     r"^(Error from server \((BadRequest|Invalid)\)|The .* is invalid)|no matches for kind", re.MULTILINE
 )
 """Other errors, such as a missing permission, are not about the workload."""
+_REFERENCES = {
+    ACCOUNT: ("serviceAccountName", "serviceAccount"),
+    "PriorityClass": ("priorityClassName", "priority", "preemptionPolicy"),
+    "RuntimeClass": ("runtimeClassName", "overhead"),
+}
+"""The kinds that admission looks up for a pod, with the fields that name the object or must agree with it."""
 
 
 def read_minor(flags: Sequence[str]) -> int:
@@ -36,18 +43,18 @@ def read_minor(flags: Sequence[str]) -> int:
         raise NodeError(str(error)) from None
 
 
-def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
+def dry_run(workloads: Sequence[Workload], flags: Sequence[str], objects: Sequence[Object] = ()) -> int:
     """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
     rows = []
     try:
         cluster = ClusterReader(None, None, flags=flags)
         for workload in workloads:
-            qos, reason = _submit(workload, cluster)
+            qos, reason = _submit(_leave_out_missing(workload, objects, cluster), cluster)
             rows.append([printable(workload.title), printable(qos), printable(reason)])
     except (NoClusterError, KubectlError) as error:
         raise NodeError(str(error)) from None
     console.show_table(["pod", "QoS class on your cluster", "because"], rows)
-    for workload in workloads:
+    for workload in merge_warnings(workloads):
         # The LimitRanges of the input do not apply here.
         warnings = tuple(warning for warning in workload.warnings if warning.kind != "LimitRange")
         show_caveats(replace(workload, context=(), warnings=warnings))
@@ -56,10 +63,34 @@ def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     return EXIT_OK
 
 
-def _place(obj: JSON, workload: Workload, cluster: ClusterReader) -> JSON:
-    """kubectl rejects an object whose namespace differs from the flag."""
+def _leave_out_missing(workload: Workload, objects: Sequence[Object], cluster: ClusterReader) -> Workload:
+    """Return the workload without its references to objects that only the input has, and print each of them."""
+    if not objects:
+        return workload
+    namespace = workload.namespace or cluster.get_default_namespace()
+    nearby = [obj for obj in objects if obj["kind"] != ACCOUNT or get_namespace(obj) == namespace]
+    brought = {(obj["kind"], get_name(obj)) for obj in (*workload.context, *nearby)}
+    references = [("Namespace", namespace)]
+    for kind, fields in _REFERENCES.items():
+        references.append((kind, str(workload.spec.get(fields[0]) or workload.spec.get(fields[1]))))
+    for kind, name in references:
+        if (kind, name) not in brought or not cluster.lacks(kind, name, namespace):
+            continue
+        if kind == "Namespace":
+            workload = replace(workload, placed_in="default")
+            change = "in namespace default, under the policies and quotas there"
+        else:
+            spec = {key: value for key, value in workload.spec.items() if key not in _REFERENCES[kind]}
+            workload = replace(workload, spec=spec)
+            change = "without it"
+        text = f"{workload.title}: {kind} {name} is not installed yet, so the pod is judged {change}."
+        console.show(printable(text), "yellow")
+    return workload
+
+
+def _place(obj: JSON, workload: Workload) -> JSON:
     metadata = {key: value for key, value in get_mapping(obj, "metadata").items() if key != "namespace"}
-    if workload.namespace and not any(flag.startswith("--namespace") for flag in cluster.flags):
+    if workload.namespace:
         metadata["namespace"] = workload.namespace
     return {**obj, "metadata": metadata}
 
@@ -69,7 +100,7 @@ def _submit_owner(workload: Workload, cluster: ClusterReader) -> tuple[JSON | No
     owner = select_owner(workload)
     if owner is None:
         return None, ""
-    result = cluster.dry_run(_place(owner, workload, cluster))
+    result = cluster.dry_run(_place(owner, workload))
     stderr = result.stderr.decode(errors="replace")
     if result.returncode == 0:
         return owner, ""
@@ -89,8 +120,7 @@ def _submit_claims(pod: JSON, owner: JSON | None, workload: Workload, cluster: C
     # Under their real names, claims that an earlier StatefulSet has left can be recognized.
     named = {"metadata": {"name": get_mapping(pod["metadata"], "labels").get(POD_NAME_LABEL)}}
     for template, claim in build_claims(named, owner).items():
-        placed = _place(claim, workload, cluster)
-        result = cluster.dry_run(placed)
+        result = cluster.dry_run(_place(claim, workload))
         stderr = result.stderr.decode(errors="replace")
         if result.returncode == 0 or "(AlreadyExists)" in stderr:
             continue
@@ -104,7 +134,7 @@ def _submit_claims(pod: JSON, owner: JSON | None, workload: Workload, cluster: C
 def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
     """Print the API server's warnings, and return the class and its reason."""
     owner, rejection = _submit_owner(workload, cluster)
-    pod = _place(add_revision(build_pod(workload), owner), workload, cluster)
+    pod = _place(add_revision(build_pod(workload), owner), workload)
     if rejection := rejection or _submit_claims(pod, owner, workload, cluster):
         return "rejected", rejection
     # The lab's name for the pod, such as db-1, may be that of a StatefulSet's pod in the cluster.

@@ -6,6 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.cli.main import main
+from lab.tools.cluster.client import ClusterReader
 from lab.tools.tryout import dry_run
 from tests.helpers.manifests import parse_workloads
 
@@ -65,3 +67,66 @@ def test_the_claims_of_a_stateful_set_come_before_its_pod(monkeypatch, capsys, e
 
     assert submitted == kinds
     assert text in " ".join(capsys.readouterr().out.split())
+
+
+@pytest.fixture
+def try_live(monkeypatch, capsys, tmp_path):
+    """Run `lab try --live` on a pod and other objects. Return the pod that was sent, and the words of the output."""
+
+    def run(spec, objects, *flags, lookup=(0, b"")):
+        sent = []
+
+        def respond(reader, request, *args, stdin=b""):
+            if args[0] == "get":
+                return CompletedProcess((), *lookup, b"")
+            assert "--dry-run=server" in args
+            sent.append(json.loads(stdin))
+            return CompletedProcess((), 0, json.dumps(sent[-1] | {"status": {"qosClass": "BestEffort"}}).encode(), b"")
+
+        monkeypatch.setattr(ClusterReader, "_require_cluster", lambda reader: None)
+        monkeypatch.setattr(ClusterReader, "_run", respond)
+        pod = make_object("Pod", "web", "shop") | {"spec": TEMPLATE["spec"] | spec}
+        path = tmp_path / "input.json"
+        path.write_text(json.dumps({"kind": "List", "items": [*objects, pod]}))
+        assert main(["try", "--live", str(path), *flags]) == 0
+        return sent[-1], " ".join(capsys.readouterr().out.split())
+
+    return run
+
+
+def make_object(kind, name, namespace=None):
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": namespace}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec"),
+    [
+        ("ServiceAccount", {"serviceAccountName": "own"}),
+        ("ServiceAccount", {"serviceAccount": "own"}),
+        ("PriorityClass", {"priorityClassName": "own", "priority": 5, "preemptionPolicy": "Never"}),
+        ("RuntimeClass", {"runtimeClassName": "own", "overhead": {"cpu": "1"}}),
+    ],
+)
+def test_a_reference_is_left_out_if_only_the_input_has_its_object(try_live, kind, spec):
+    pod, output = try_live(spec, [make_object(kind, "own")])
+    assert pod["spec"] == TEMPLATE["spec"]
+    assert f"{kind} own is not installed yet" in output
+
+    installed = try_live(spec, [make_object(kind, "own")], lookup=(0, b"own"))
+    forbidden = try_live(spec, [make_object(kind, "own")], lookup=(1, b""))
+    not_in_input = try_live(spec, [make_object(kind, "other")])
+    for pod, output in (installed, forbidden, not_in_input):
+        assert pod["spec"] == TEMPLATE["spec"] | spec
+        assert "not installed" not in output
+
+
+def test_an_account_of_another_namespace_does_not_count(try_live):
+    pod, _ = try_live({"serviceAccountName": "own"}, [make_object("ServiceAccount", "own", "other")])
+    assert pod["spec"]["serviceAccountName"] == "own"
+
+
+@pytest.mark.parametrize(("flags", "namespace"), [((), "default"), (("-n", "other"), "other")])
+def test_a_namespace_that_only_the_input_has_is_replaced(try_live, flags, namespace):
+    pod, output = try_live({}, [make_object("Namespace", "shop")], *flags)
+    assert pod["metadata"]["namespace"] == namespace
+    assert ("Namespace shop is not installed yet" in output) == (not flags)
