@@ -208,11 +208,14 @@ def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
                 "crash-loop-3": ["failure"],
                 "evicted-14": ["eviction"],
                 "init-fails-9": ["failure"],
+                "init-hangs-10": ["not_ready"],
+                "never-ready-7": ["not_ready"],
                 "no-command-12": ["failure"],
                 "non-root-13": ["start_failure"],
                 "oom-4": ["oom_kill"],
                 "probe-5": ["sigkill"],
                 "restarted-2": ["restart"],
+                "was-ready-8": ["not_ready"],
             },
         ),
         ("captures/timeline/9-pods.json", {"filler": ["disruption"], "scratch": ["eviction"]}),
@@ -403,3 +406,35 @@ def test_the_output_of_describe_gets_the_right_command(tmp_path, capsys, text):
     assert main(["why", str(tmp_path / "pod.txt")]) == 2
     output = capsys.readouterr()
     assert "kubectl get pod web -n shop -o yaml" in " ".join((output.out + output.err).split())
+
+
+@pytest.mark.parametrize(("started", "probe"), [(True, "readiness"), (False, "startup")])
+def test_a_container_that_is_not_ready_comes_first_with_its_probe(why, started, probe):
+    pod = make_pod()
+    pod["spec"]["containers"][0].update(readinessProbe={"grpc": {"port": 1}}, startupProbe={"grpc": {"port": 1}})
+    pod["status"]["containerStatuses"][0].update(ready=False, started=started)
+    output = why(pod)
+    assert f"pods.json:1 Not ready: container `app`. It is running, but its {probe} probe is not passing." in output
+    assert [problem["kind"] for problem in why(pod, flags="--json")[0]["problems"]] == ["not_ready"]
+    assert f"its {probe} probe" in why(pod, *(make_pod(f"{name}-5d-a") for name in "abc"))
+
+    pod["metadata"]["deletionTimestamp"] = TIME
+    assert "The pod is being deleted." in why(pod)
+
+
+def test_the_ready_condition_is_quoted_unless_the_pod_has_finished(why):
+    pod = make_pod()
+    pod["status"]["containerStatuses"][0].update(ready=True, restartCount=1)
+    condition = {"type": "Ready", "status": "False", "reason": "ReadinessGatesNotReady", "message": "gate is unset"}
+    pod["status"]["conditions"] = [condition]
+    assert "Not ready (ReadinessGatesNotReady). gate is unset" in why(pod)
+
+    pod["status"]["phase"] = "Succeeded"
+    assert "Not ready" not in why(pod)
+
+
+@pytest.mark.parametrize("quantity", ["9" * 5000, "0." + "9" * 5000], ids=["integer", "fraction"])
+def test_a_quantity_with_thousands_of_digits_is_one_short_error(why, quantity):
+    output = why(make_pod(resources={"requests": {"cpu": quantity}}), code=2)
+    assert "requests.cpu is not a Kubernetes quantity" in output
+    assert len(output) < 500

@@ -363,7 +363,7 @@ def _locate_error(workload: Workload) -> str:
     """Name the quantity, LimitRange or RuntimeClass that cannot be parsed; empty if the cause is elsewhere."""
     if invalid := find_invalid_quantity(dict(workload.spec)):
         path, quantity = invalid
-        return f"{format_path(path)} is not a Kubernetes quantity: {quantity!r}"
+        return f"{format_path(path)} is not a Kubernetes quantity: {quantity!r:.80}"
     for obj in workload.get_context("LimitRange", "RuntimeClass"):
         try:
             if obj["kind"] == "LimitRange":

@@ -24,6 +24,7 @@ LABELS = {
     IncidentKind.START_FAILURE: "Cannot start",
     IncidentKind.DISRUPTION: "Stopped",
     IncidentKind.FAILURE: "Failed",
+    IncidentKind.NOT_READY: "Not ready",
     IncidentKind.RESTART: "Restarted",
 }
 _EPHEMERAL = "ephemeral container"

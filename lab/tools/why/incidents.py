@@ -1,4 +1,4 @@
-"""Read what went wrong from a pod's status: OOM kills, evictions, failures and restarts."""
+"""Read what went wrong from a pod's status: OOM kills, evictions, failures, restarts and missing readiness."""
 
 import re
 from collections.abc import Iterator
@@ -34,6 +34,7 @@ class IncidentKind(StrEnum):
     START_FAILURE = "start_failure"
     DISRUPTION = "disruption"
     FAILURE = "failure"
+    NOT_READY = "not_ready"
     RESTART = "restart"
 
     @property
@@ -49,8 +50,11 @@ SERIOUS = (
     IncidentKind.THROTTLING,
     IncidentKind.PENDING,
     IncidentKind.START_FAILURE,
+    IncidentKind.NOT_READY,
 )
 """These are described even in a table, which only marks the others."""
+_CURRENT = (IncidentKind.PENDING, IncidentKind.START_FAILURE, IncidentKind.FAILURE, IncidentKind.NOT_READY)
+"""These already say why a pod is not ready now."""
 
 
 class Incident(NamedTuple):
@@ -97,6 +101,10 @@ def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
                 continue
             if incident := _read_container(pod, entry, disruption):
                 incidents.append(incident)
+    if not disruption and status.get("phase") not in ("Succeeded", "Failed"):
+        incidents += _read_unready_containers(pod, status)
+        if not any(incident.waiting or incident.kind in _CURRENT for incident in incidents):
+            incidents += _read_ready_condition(pod, status)
     return tuple(incidents)
 
 
@@ -137,6 +145,32 @@ def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
                 reason=_get_text(condition, "reason") or "not scheduled",
                 message=shorten_scheduler_message(_get_text(condition, "message") or ""),
             )
+
+
+def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
+    spec = get_mapping(pod, "spec")
+    containers = [*list_mappings(spec, "containers"), *list_mappings(spec, "initContainers")]
+    by_name = {str(container.get("name")): container for container in containers}
+    for entry in (*list_mappings(status, "initContainerStatuses"), *list_mappings(status, "containerStatuses")):
+        if entry.get("ready") is not False or "running" not in get_mapping(entry, "state"):
+            continue
+        name = str(entry.get("name"))
+        probe = "startup" if entry.get("started") is False else "readiness"
+        message = "It is running."
+        if get_mapping(pod, "metadata").get("deletionTimestamp"):
+            message = "The pod is being deleted."
+        elif by_name.get(name, {}).get(f"{probe}Probe"):
+            message = f"It is running, but its {probe} probe is not passing. `kubectl describe pod` shows the failures."
+        yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), container=name, message=message)
+
+
+def _read_ready_condition(pod: Object, status: Object) -> Iterator[Incident]:
+    conditions = {str(entry.get("type")): entry for entry in list_mappings(status, "conditions")}
+    ready = conditions.get("Ready", {})
+    if ready.get("status") in ("False", False, "Unknown") or status.get("phase") == "Pending":
+        reason = _get_text(ready, "reason") or f"phase {status.get('phase')}"
+        message = _get_text(ready, "message") or ""
+        yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), reason=reason, message=message)
 
 
 def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:

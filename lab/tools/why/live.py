@@ -119,7 +119,7 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
         report.missing.append(MissingPart(KUBELET_PARTS, "the pod has terminated"))
         return report
 
-    if pod["status"].get("phase") == "Pending" and not incidents:
+    if pod["status"].get("phase") == "Pending" and all(item.kind is IncidentKind.NOT_READY for item in incidents):
         report.start_failure = _fetch(
             report, "why the pod does not start", "list events", lambda: _find_start_failure(pod, reader)
         )
