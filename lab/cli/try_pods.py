@@ -154,7 +154,7 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     """Return the workloads of the input, what the answer will not cover, and the walker that read them."""
     # With --live, -n only selects where the dry run takes place.
     namespace = None if flags.live else flags.namespace
-    extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
+    extra_kinds: Sequence[str] = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
     if flags.live:
         extra_kinds = (ACCOUNT, "Namespace")
     walker = Walker(flags.paths, "try", namespace, extra_kinds, render=flags.render, minors=_list_minors(flags))
