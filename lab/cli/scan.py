@@ -156,6 +156,8 @@ def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
 
 def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
     """Print on standard error what a document has no place for."""
+    for line in report.format_missing_programs():
+        typer.echo(line, err=True)
     accounting.show_problems(report.problems, details=details)
     if output in ("sarif", "codequality"):
         if caveat := explain_unchecked(report.minors):

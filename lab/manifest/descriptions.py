@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-_PREAMBLE = re.compile(r"(?:[ \t\r]*\n|(?:---|```\w*|[ \t]*\[?\.\.\.\]?)[ \t\r]*\n|(?![\w-]+: ).*kubectl .*\n)*")
+_PREAMBLE = re.compile(r"(?:[ \t\r]*\n|(?:---|```\w*|[ \t]*\[?\.\.\.\]?)[ \t\r]*\n|(?![\w-]+: )(?=.*kubectl ).*\n)*")
 """What a report may have above the output: its command, a code fence or an ellipsis."""
 _CAPITAL = re.compile(r"[ \t]*[A-Z]")
 _MANIFEST_KEY = re.compile(r"^(?:apiVersion|kind):", re.MULTILINE)

@@ -58,7 +58,7 @@ def pack(files):
         "apiVersion: apps/v1\nkind: {{ .Values.kind }}\n",
         "apiVersion: serving.knative.dev/v1\nkind: Service\n",
         "apiVersion: example.test/v1\nkind: Database\n",
-        SERVICE + "{{ tpl .Values.more . }}\n",
+        SERVICE + "---\n{{ tpl .Values.more . }}\n",
         SERVICE + "---\n" + HEALTHY,
         "apiVersion: v1\nkind: ConfigMap\ndata:\n  job: |\n    containers: []\n",
     ],
@@ -78,6 +78,7 @@ def test_a_template_that_may_contain_a_pod_is_listed(calls, worker, line):
     [
         SERVICE,
         SERVICE + '  labels: {{- include "unknown" . | nindent 4 }}\n',
+        SERVICE + "{{ tpl .Values.more . }}\n",
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: {{ .Values.kind }}\n",
         '{{/* a\nkind: Pod\n*/}}\n{{ $a := 1 }}\n{{ fail "no" }}\n',
     ],

@@ -62,6 +62,10 @@ _REMEDIES = {
     UnevaluatedReason.SCOPE: "give each the namespace of its pods",
     UnevaluatedReason.ADMISSION: "use lab try, with --live for webhooks and policies",
 }
+_INSTALLATIONS = {
+    UnevaluatedReason.CHART: "install helm 3.16 or later: https://helm.sh/docs/intro/install/",
+    UnevaluatedReason.KUSTOMIZE: "install kubectl: https://kubernetes.io/docs/tasks/tools/",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +87,7 @@ class Unevaluated:
     subject: Title | None = None
     """The object, which ``title`` describes."""
     lacks_dependencies: bool = False
+    lacks_program: bool = False
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
@@ -101,6 +106,8 @@ class Unevaluated:
         """A few words that hold for many entries."""
         if self.is_renderable:
             return "add --render"
+        if self.lacks_program:
+            return _INSTALLATIONS[self.reason]
         if self.lacks_dependencies:
             return "run helm dependency build"
         return _REMEDIES.get(self.reason, _LIVE)

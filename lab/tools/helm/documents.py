@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.tools.common.fragments import has_sign_of_pods
-from lab.tools.helm.actions import ACTION, CACHED_LINES, INDENT, is_silent, join_actions, update_controls
+from lab.tools.helm.actions import ACTION, CACHED_LINES, is_silent, join_actions, update_controls
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")
 _NAME = re.compile(r"^metadata:(?:\s*\n(?:(?:[ {].*)?\n)*?  name: *(.*)| *\{ *name: *([\w.-]+) *[,}])", re.MULTILINE)
@@ -80,7 +80,6 @@ class _Content(NamedTuple):
 
     literal: str
     has_output: bool
-    prints_at_margin: bool = False
     declaration: re.Match[str] | None = None
     """Its ``kind`` or ``apiVersion``."""
 
@@ -96,8 +95,6 @@ class Document:
     api_versions: list[str] = field(default_factory=list)
     controls: tuple[str, ...] | None = None
     """The conditions around its first content, or None if it has no content."""
-    has_unknown_text: bool = False
-    """Whether an action prints at the left margin, where it can write a whole object."""
     has_body: bool = False
     """Whether indented text follows its kind."""
 
@@ -118,10 +115,10 @@ class Document:
 
     @property
     def may_contain_pod(self) -> bool:
-        """Whether anything is unknown about its type, or that type may have a pod."""
+        """Whether its type is unknown or may have a pod. An action in it counts as a part of that object."""
         if self.controls is None:
             return False
-        if self.has_unknown_text or not self.kinds:
+        if not self.kinds:
             return True
         groups = {version.rpartition("/")[0] for version in self.api_versions}
         if groups and groups <= _GROUPS_WITHOUT_PODS:
@@ -189,27 +186,14 @@ def _read_content(text: str) -> _Content:
     if not has_literal:
         # Alone in a line, this only validates a value.
         printing = [match for match in printing if not match[1].startswith("required ") or "|" in match[1]]
-    prints_at_margin = any(_is_at_margin(text[: match.start()], match[0]) for match in printing)
     may_declare = "kind" in literal or "apiVersion" in literal
     declaration = _TYPE.match(ACTION.sub(_keep_printing, text)) if may_declare else None
-    return _Content(literal, has_literal or bool(printing), prints_at_margin, declaration)
-
-
-def _is_at_margin(before: str, action: str) -> bool:
-    """Return whether an action prints at the left margin, where it can write a whole object.
-
-    An indented ``include`` counts as a part of the object around it, so a further object that it prints is missed.
-    """
-    if (added := INDENT.search(action)) and int(added[1]) > 0:
-        return False
-    return "nindent" in action or not ACTION.sub("", before)
+    return _Content(literal, has_literal or bool(printing), declaration)
 
 
 def _add_content(document: Document, content: _Content, controls: Sequence[str]) -> None:
     if document.controls is None:
         document.controls = tuple(controls)
-    if content.prints_at_margin:
-        document.has_unknown_text = True
     if document.kinds and content.literal.startswith(" ") and not content.literal.isspace():
         document.has_body = True
     if content.declaration:

@@ -115,7 +115,7 @@ class Recorder:
         if unit is None:
             self.add(replace(entry, is_renderable=self._rendering is None))
         elif unit.error:
-            self.add(replace(entry, error=unit.error))
+            self.add(replace(entry, error=unit.error, lacks_program=unit.lacks_program))
 
     def add_object(self, item: Item, reason: UnevaluatedReason) -> None:
         """Record an object that may create, change or reject pods."""

@@ -37,6 +37,8 @@ class Unit:
     error: str = ""
     has_failed: bool = False
     """Whether the error is that of the tool, so that the same command would fail again."""
+    lacks_program: bool = False
+    """Whether the tool is missing, cannot be started or is too old."""
     sources: set[object] = field(default_factory=set)
     """The identities of the files that a kustomization reads."""
     workload_files: set[str] = field(default_factory=set)
@@ -277,6 +279,7 @@ def _build(units: Sequence[Unit]) -> None:
         if not result.output.strip():
             unit.error = result.error or "kubectl rendered no object"
             unit.has_failed = result.has_run
+            unit.lacks_program = not result.has_run
             continue
         own = objects[unit.root]
         unit.namespaces = {obj.namespace for obj in own}
@@ -324,7 +327,8 @@ def _render(units: Sequence[Unit], known_charts: Charts) -> None:
             unit.error = helm.describe_failure(errors, len(by_minors))
         elif not unit.outputs:
             unit.error = "helm rendered no object"
-        unit.has_failed = bool(unit.error) and all(result.has_run for result in by_minors.values())
+        unit.lacks_program = not all(result.has_run for result in by_minors.values())
+        unit.has_failed = bool(unit.error) and not unit.lacks_program
 
 
 def _attribute(chart: str, source: str, known_charts: Charts) -> str:

@@ -204,12 +204,12 @@ class Walker:
                 return True
         return False
 
-    def skip_text(self, text: str, file: str) -> None:
-        """Record text that is not parsed, if it may create pods."""
+    def skip_text(self, text: str, file: str) -> bool:
+        """Record text that is not parsed, if it may create pods. Return whether it is recorded as a template."""
         if fragments.is_documentation(file) and not self._is_named(file):
-            return
+            return False
         if not fragments.has_sign_of_pods(text):
-            return
+            return False
         if fragments.is_test(file) and not self._is_named(file):
             self.omissions.tests[file] = None
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
@@ -218,6 +218,8 @@ class Walker:
             self.recorder.add_file(file, UnevaluatedReason.UNNAMED)
         else:
             self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
+            return True
+        return False
 
     def _is_named(self, file: str) -> bool:
         listed = self._listing.files.get(identify_file(file))

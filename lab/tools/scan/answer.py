@@ -204,9 +204,12 @@ class Report:
     def format_headline(self) -> str:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
         text, _ = self.summarize()
-        if self.hits or not self.unevaluated:
-            return text
-        return f"{text} {format_count(self.unevaluated)}"
+        unevaluated = "" if self.hits else format_count(self.unevaluated)
+        return " ".join([*self.format_missing_programs(), text, unevaluated]).rstrip()
+
+    def format_missing_programs(self) -> list[str]:
+        """Return a line for each program that ``--render`` needed and could not use. They precede the answer."""
+        return sorted({f"NOT RENDERED: {entry.remedy}" for entry in self.unevaluated if entry.lacks_program})
 
     def summarize(self) -> Line:
         """Return the answer, qualified if the version is newer than the rules, and its style."""

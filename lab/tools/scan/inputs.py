@@ -94,12 +94,12 @@ class Scan:
         if is_terraform:
             texts = self._split_terraform(text, file)
         elif not named and not self._is_worth_reading(file, is_part=is_part):
-            self._walker.skip_text(text, file)
+            self._skip_text(text, file)
             return
         else:
             texts = [SourceText(text)]
             if is_toml(file) and not may_configure_runners(text, file):
-                self._walker.skip_text(text, file)
+                self._skip_text(text, file)
         if named or texts:
             self.report.files += 1
 
@@ -119,6 +119,16 @@ class Scan:
         if not (has_entries or is_terraform or may_configure_runners(text, file)):
             self._walker.skip_scalars(text, file)
 
+    def _skip_text(self, text: str, file: str) -> None:
+        """Account for text that is not parsed. If it is a template, check its lines; a block counts as an object."""
+        if not self._walker.skip_text(text, file):
+            return
+        from lab.tools.scan.templates import diagnose_template
+
+        for hit in diagnose_template(SourceText(text), file):
+            self.report.objects += 1
+            self._pods.add(hit)
+
     def _split_terraform(self, text: str, file: str) -> list[SourceText]:
         """Return the heredocs to scan, and account for the rest of a Terraform file."""
 
@@ -126,7 +136,7 @@ class Scan:
             return "apiVersion:" in heredoc or may_configure_runners(heredoc, file)
 
         heredocs, rest = split_heredocs(text, is_wanted)
-        self._walker.skip_text(rest, file)
+        self._skip_text(rest, file)
         if version := find_runner_version(text):
             self._pods.gitlab.versions[file, None].add(version)
         return heredocs

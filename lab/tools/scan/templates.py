@@ -35,6 +35,8 @@ _INCLUDE = re.compile(r"\b(?:include|template) ")
 _COMPUTED_NAME = re.compile(r"\b(?:include|template) +[($.]|\.Files\b")
 _DEFINITION = re.compile(r'define ("[^"]+")[^}]*\}\}(.*?)(?=\bdefine "|\Z)', re.DOTALL)
 _STARTS_WITH_BLOCK = re.compile(r"(?:\s|\{\{[^}]*\}\})*resources:")
+_TRIMMED_INDENT = re.compile(r"(-\}\}(?:\s*\n)?) +")
+_JINJA_CONTROL = re.compile(r"\{%[-+]? *(if|elif|else|for|set|end\w+)\b[^%\n]*%\}")
 REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
@@ -52,16 +54,21 @@ class Block(NamedTuple):
 
 
 class _Definition(NamedTuple):
-    """A named template. ``block`` is the line of the key ``resources``, if it starts with that."""
+    """A named template. ``keys`` has the indentation of each key ``resources`` that has no parent in it."""
 
     body: str
-    block: SourceLine | None
+    keys: dict[SourceLine, int]
 
 
 def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
     """Yield a diagnosis for each pod-level ``resources`` that may render empty."""
-    for block in find_blocks(text.text):
-        yield _diagnose_block(block, SourceLine(file, text.line(block.position)))
+    lines = text.text.split("\n")
+    for block in find_blocks(_JINJA_CONTROL.sub("", text.text)):
+        # Any condition of Jinja around the key, or right below it, may keep an empty value out.
+        opened = _JINJA_CONTROL.findall("\n".join(lines[: block.position + 2])).count("if")
+        closed = _JINJA_CONTROL.findall("\n".join(lines[: block.position])).count("endif")
+        if block.is_literal or opened <= closed:
+            yield _diagnose_block(block, SourceLine(file, text.line(block.position)))
 
 
 def diagnose_chart(chart: Chart) -> Iterator[tuple[Location, Block, ScanDiagnosis]]:
@@ -98,11 +105,12 @@ def _locate_included(text: str, templates: ChartTemplates) -> list[SourceLine]:
     named = [entry.location for _, block, entry in blocks if any(name in str(block.controls) for name in names)]
     lines = text.split("\n")
     for number, line in enumerate(lines):
-        # A named template that starts with the key has no context of its own.
+        # The call gives the context to a key that has none in its named template.
         indent = INDENT.search(line)
-        included = [entry.block for name, entry in definitions.items() if entry.block and name in line]
-        if included and indent and _is_in_pod_spec(lines, number, int(indent[1])):
-            named += included
+        added = int(indent[1]) if indent else 0
+        keys = [key for name, entry in definitions.items() if name in line for key in entry.keys.items()]
+        margin = len(line) - len(line.lstrip())
+        named += [place for place, own in keys if _is_in_pod_spec(lines, number, added + own or margin)]
     if named or not _COMPUTED_NAME.search(text):
         return named
     manifests = {entry.location for entry in templates.by_source.values()}
@@ -139,7 +147,7 @@ def find_blocks(text: str) -> Iterator[Block]:
 
 def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
     """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
-    names = [name for name, definition in _read_definitions(chart).items() if definition.block]
+    names = [name for name, entry in _read_definitions(chart).items() if _STARTS_WITH_BLOCK.match(entry.body)]
     controls: list[str] = []
     if not any(name in text for name in names):
         return
@@ -155,10 +163,15 @@ def _read_definitions(chart: Chart) -> dict[str, _Definition]:
     definitions = {}
     for part, _ in chart.walk():
         for file, text in part.templates.items():
-            for match in _DEFINITION.finditer(text):
-                key = _STARTS_WITH_BLOCK.match(text, match.start(2))
-                line = _locate(text.count("\n", 0, key.end()), part.location.join(file)) if key else None
-                definitions[match[1]] = _Definition(match[2], line)
+            for match in _DEFINITION.finditer(_TRIMMED_INDENT.sub(r"\1", text)):
+                start = match.string.count("\n", 0, match.start(2))
+                lines = match[2].split("\n")
+                keys = {
+                    _locate(start + number, part.location.join(file)): len(key[1])
+                    for number, key in enumerate(map(_KEY.fullmatch, lines))
+                    if key and not _list_parents(lines, number, len(key[1]))
+                }
+                definitions[match[1]] = _Definition(match[2], keys)
     return definitions
 
 

@@ -36,6 +36,8 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
     if report.is_incomplete and not (report.objects or report.unevaluated):
         # Only the errors are printed.
         return
+    for line in report.format_missing_programs():
+        yield from _wrap(line, width, style="possible")
     headline, style = report.summarize()
     yield from _wrap(headline, width, style=style)
     for diagnosis in report.warnings:

@@ -16,13 +16,13 @@ _VERSION = re.compile(r'^\s*version\s*=\s*"(.*?)"', re.MULTILINE)
 
 
 def split_heredocs(text: str, is_wanted: Callable[[str], bool]) -> tuple[list[SourceText], str]:
-    """Return the wanted heredocs, such as a chart's values, and the rest of the text."""
+    """Return the wanted heredocs, such as a chart's values, and the rest of the text, on its own lines."""
     heredocs = []
     for match in _HEREDOC.finditer(text):
         if is_wanted(match["text"]):
             first_line = text.count("\n", 0, match.start("text")) + 1
             heredocs.append(SourceText(textwrap.dedent(match["text"]), first_line))
-    rest = _HEREDOC.sub(lambda match: "" if is_wanted(match["text"]) else match[0], text)
+    rest = _HEREDOC.sub(lambda match: "\n" * match[0].count("\n") if is_wanted(match["text"]) else match[0], text)
     return heredocs, rest
 
 
