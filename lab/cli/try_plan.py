@@ -204,6 +204,7 @@ def _find_cpu_limit(flags: TryFlags, provider: type[Provider]) -> int | None:
 
 def _build_tables(flags: TryFlags, size: Size) -> dict[str, JSON]:
     """Return the tables that an experiment would have in ``cases.toml``."""
+    from lab.experiment.substitution.real_rows import VOLUME_PERIOD
     from lab.tools.tryout.adhoc import DEFAULT_EVICTION
 
     tables: dict[str, JSON] = {
@@ -212,6 +213,8 @@ def _build_tables(flags: TryFlags, size: Size) -> dict[str, JSON]:
     }
     if flags.keep or flags.find_limit or size.memory_mib:
         tables["kubelet"] = DEFAULT_EVICTION
+    if flags.real_images and not (flags.keep or flags.find_limit):
+        tables["kubelet"] = {**tables["kubelet"], "volumeStatsAggPeriod": VOLUME_PERIOD}
     if flags.real_images:
         watch = {"duration_s": flags.duration} if flags.duration else {}
         tables["stages"] = {"watch": watch}

@@ -29,6 +29,9 @@ MESSAGES = {
 MARKS = ("eviction_manager.go:", '"Eviction manager:')
 LIFECYCLE_MARKS = ('"SyncLoop DELETE"', '"Container exited normally"', '"Generic (PLEG): container finished"')
 STOP_MARKS = ('"Killing container with a grace period"', '"PreStop hook not completed in grace period"')
+_ROUND_START = "synchronize housekeeping"
+STORAGE_CHECK_PATTERN = f"{EVICTION_PREFIX}({_ROUND_START}|no resources are starved|attempting to reclaim)"
+"""A round of the eviction manager logs one of the last two after it has evicted no pod for its disk usage."""
 VALUE = r'"(?:[^"\\]|\\.)*"|\[[^]]*\]|[^\s"\[]+'
 KLOG = r"[IWEF]\d{4} [\d:.]+ +\d+ \S+:\d+\] "
 LOGRUS = r'time="[^"]+" level=\w+ msg='
@@ -60,6 +63,14 @@ def select_lines(log: str, marks: Sequence[str]) -> str:
         if not is_frame and any(mark in line for mark in marks):
             selected.append(line)
     return "".join(selected)
+
+
+def find_storage_check_s(log: str, end_s: float) -> float:
+    """Return the start of the last round that had checked all pods' disk usage by ``end_s``, or 0 without one."""
+    lines = re.findall(rf"^(\d+\.\d+) .*{STORAGE_CHECK_PATTERN}", log, re.MULTILINE)
+    starts = [float(time) for time, message in lines if message == _ROUND_START]
+    ends = [float(time) for time, message in lines if message != _ROUND_START and float(time) <= end_s]
+    return max((start_s for start_s in starts if start_s < max(ends, default=0)), default=0)
 
 
 def parse_events(text: str, marks: Sequence[str] = MARKS) -> list[EvictionEvent]:

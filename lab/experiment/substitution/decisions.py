@@ -308,3 +308,10 @@ STORAGE = (
 )
 MISSING_OBJECTS = _affect_programs("runs {pods} without some ConfigMaps or Secrets", "add them to manifests/")
 HOSTS = _affect_programs("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")
+EARLY_EVICTION = (
+    Decision(
+        values=PHASE | EVICTIONS,
+        action="measures the volumes of {pods} more often than a stock kubelet",
+        remedy="add --keep for a stock kubelet",
+    ),
+)

@@ -150,6 +150,16 @@ NO_SERVICES = Substitution(
 )
 """Applies to every pod if the node turns out to lack them."""
 
+VOLUME_PERIOD = "3s"
+VOLUME_STATS = Substitution(
+    id="volume-stats",
+    name="volume statistics",
+    reason="this kubelet measures volumes every few seconds, while a stock one can miss a peak of up to two minutes",
+    decides=decisions.EARLY_EVICTION,
+    routine=True,
+)
+"""Applies to every pod of a stage that has its ID as a parameter. The kubelet then has :data:`VOLUME_PERIOD`."""
+
 API_ACCESS = Substitution(
     id="api-access",
     name="API server",

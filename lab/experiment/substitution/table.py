@@ -14,7 +14,14 @@ from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
 from lab.experiment.substitution.edited import IMAGE, SubstitutionEffect
-from lab.experiment.substitution.real_rows import API_ACCESS, BUSYBOX_ARGS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
+from lab.experiment.substitution.real_rows import (
+    API_ACCESS,
+    BUSYBOX_ARGS,
+    NO_SERVICES,
+    REAL_ROWS,
+    RETIRED_ROWS,
+    VOLUME_STATS,
+)
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
@@ -390,7 +397,7 @@ HANDLER = Substitution(
     reason="the pod runs on runc, with the overhead of its RuntimeClass",
     decides=decisions.HANDLER_DECISION,
 )
-ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES)}
+ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES, VOLUME_STATS)}
 _RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row not in (API_ACCESS, BUSYBOX_ARGS)))
 
 

@@ -14,7 +14,7 @@ import yaml
 
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment import NAMESPACE, NODE, Experiment
-from lab.experiment.substitution.real_rows import NO_SERVICES
+from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response
@@ -268,6 +268,8 @@ class StageContext:
             return None
         if self.experiment.uses_services and not self.cluster.has_services:
             pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
+        if self.params.get(VOLUME_STATS.id):
+            pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
         file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
         response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text))

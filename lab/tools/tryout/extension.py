@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Sequence
 from dataclasses import replace
@@ -12,7 +11,7 @@ from lab.manifest.workloads import Workload
 from lab.nodes.host import Command, Deadline
 from lab.rules.statuses import STARTING
 from lab.stages.common.context import StageContext, poll
-from lab.tools.tryout import volumes
+from lab.tools.tryout import storage
 from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import read_pod_events
 from lab.workloads.watch.expectations import read_expectations
@@ -30,19 +29,18 @@ _OPEN_ENDED = (
     Cause.STILL_STARTING,
     Cause.NEVER_READY,
     Cause.UNFINISHED,
-    Cause.BEING_KILLED,
-    Cause.FULL_VOLUME,
 )
 """What can end at any moment."""
 
 
 def is_pending(pod: WatchedPod, assessment: Assessment) -> bool:
-    """Return whether a watch of up to :data:`LIMIT_S` can change an outcome that is neither good nor a failure."""
-    if assessment.is_good or assessment.outcome is Outcome.FAILED:
+    """Return whether a watch of up to :data:`LIMIT_S` can decide something that is still open."""
+    if assessment.outcome is Outcome.FAILED:
         return False
-    if not assessment.indications:
+    if any((item.needed_s or 0) <= LIMIT_S for item in assessment.awaited):
         return True
-    return any(_can_pass(pod, assessment, indication) for indication in assessment.indications)
+    is_unexplained = not assessment.is_good and not assessment.indications
+    return is_unexplained or any(_can_pass(pod, assessment, indication) for indication in assessment.indications)
 
 
 def _can_pass(pod: WatchedPod, assessment: Assessment, indication: Indication) -> bool:
@@ -55,9 +53,7 @@ def _can_pass(pod: WatchedPod, assessment: Assessment, indication: Indication) -
         status = pod.containers[indication.container].status
         waiting = status.state.waiting if status else None
         return waiting is None or waiting.reason in STARTING
-    if indication.cause is Cause.OBSTACLE:
-        return bool(pod.in_hook)
-    return indication.needed_s is not None and indication.needed_s <= LIMIT_S
+    return indication.cause is Cause.OBSTACLE and bool(pod.in_hook)
 
 
 class Extension:
@@ -69,31 +65,33 @@ class Extension:
         self._deadline = Deadline.after(LIMIT_S)
         self._awaited: set[str] = set()
 
-    def __call__(self, ctx: StageContext, names: Sequence[str], history: History) -> None:
-        """Wait until none of the pods is pending, or until the limit."""
+    def __call__(self, ctx: StageContext, names: Sequence[str], history: History, is_last: bool) -> None:
+        """Wait until none of the pods is pending, or until the limit. A Helm hook waits only until they are ready."""
         started_s = time.monotonic()
 
         def probe() -> tuple[bool, str]:
             pods = _look_at_pods(ctx, names, history)
-            awaited = [name for name, pod in pods.items() if self._awaits(ctx, name, pod)]
+            awaited = [name for name, pod in pods.items() if self._awaits(ctx, name, pod, is_last)]
             return not awaited or not self._deadline.remaining_s(), ""
 
         poll(ctx, "the outcome of the pods", probe, interval_s=INTERVAL_S)
         if self._awaited.intersection(names):
             self.seconds += time.monotonic() - started_s
 
-    def _awaits(self, ctx: StageContext, name: str, pod: WatchedPod) -> bool:
+    def _awaits(self, ctx: StageContext, name: str, pod: WatchedPod, is_last: bool) -> bool:
         """A pod that becomes ready late is then watched for as long as one that is ready at once."""
         workload = self._workloads[name]
         assessment = decide(pod, read_expectations(workload))
         if assessment.outcome is Outcome.READY and name in self._awaited:
             ready_s = pod.find_first_s(Kind.READY) or pod.end_s
-            return pod.end_s - ready_s < ctx.experiment.get_settings("watch").duration_s
-        if not is_pending(pod, assessment):
+            if pod.end_s - ready_s < ctx.experiment.get_settings("watch").duration_s:
+                return True
+        if not is_pending(pod, assessment) or (assessment.is_good and not is_last):
             return False
         if name not in self._awaited:
             self._awaited.add(name)
-            state = describe_outcome(pod, replace(assessment, reservations=()))
+            awaited = tuple(item for item in assessment.reservations if item in assessment.awaited)
+            state = describe_outcome(pod, replace(assessment, reservations=awaited))
             limit = f"waiting up to {self._deadline.remaining_s():.0f} s more (--duration sets a fixed time)"
             ctx.progress(f"{workload.title}: {state}; {limit}")
         return True
@@ -102,9 +100,7 @@ class Extension:
 def _look_at_pods(ctx: StageContext, names: Sequence[str], history: History) -> dict[str, WatchedPod]:
     found = ctx.find_pods(names)
     history.add(found.values())
-    sizes = json.loads(volumes.measure(ctx.host, found.values()))
+    raw = {**ctx.cluster.texts, storage.FILE: storage.read_log(ctx)}
     now_s = float(ctx.host.run(Command(argv=("date", "+%s.%N"), repeatable=True)).stdout)
-    pods = preview(ctx.cluster.texts, list(found.values()), read_pod_events(ctx), history, now_s)
-    return {
-        name: replace(pod, full_volumes=volumes.list_full(pod.spec, sizes.get(name, {}))) for name, pod in pods.items()
-    }
+    pods = preview(raw, list(found.values()), read_pod_events(ctx), history, now_s)
+    return {name: replace(pod, storage_due_s=storage.find_due_s(pod, raw)) for name, pod in pods.items()}

@@ -16,7 +16,7 @@ from lab.nodes.host import Command
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
-from lab.tools.tryout import memory, volumes
+from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
 from lab.tools.tryout.traffic import Traffic, is_idle, parse_ports, parse_traffic
 from lab.workloads.watch.observation import Usage, WatchedPod
@@ -49,6 +49,8 @@ class Round:
     """How long it really lasted. ``duration_s`` counts from the start of the last container."""
     extended_s: float = 0.0
     """How long it waited for undecided pods after ``duration_s``."""
+    limit_s: float = 0.0
+    """How long it would have waited."""
     traffic: Mapping[tuple[str, str], Traffic] = field(default_factory=dict)
 
     def read_usage(self, pod: str, container: str) -> Usage:
@@ -199,23 +201,27 @@ def split_raw(raw: Raw) -> list[Raw]:
     return [first | files for files in rounds if ROUND_FILE in files]
 
 
+def _blame_wrong_ports(pod: WatchedPod) -> WatchedPod:
+    containers = dict(pod.containers)
+    for name in filter(pod.has_wrong_port, pod.containers):
+        probes = [replace(item, starvation=None) for item in containers[name].open_probes]
+        containers[name] = replace(containers[name], starvation=None, open_probes=probes)
+    return replace(pod, containers=containers)
+
+
 def parse_round(raw: Raw) -> Round:
     """Parse one item of :func:`split_raw`."""
     watched = parse(raw)
     record = json.loads(raw.get(ROUND_FILE, "{}"))
     stored = parse_pod_list(raw["pods-1.json"], "pods-1.json")
     admissions = read_admissions(raw)
-    sizes = json.loads(raw.get(volumes.FILE, "{}"))
+    extension = json.loads(raw.get(EXTENSION_FILE, "{}"))
     ports = parse_ports(raw[SAMPLES_FILE])
     uids = {pod.name: pod.uid for pod in stored if pod.is_measured}
     pods = {}
     for name, pod in watched.runs[0].items():
-        pods[name] = replace(
-            pod,
-            admission=admissions.get(name),
-            full_volumes=volumes.list_full(pod.spec, sizes.get(name, {})),
-            ports=ports.get(uids.get(name, ""), ()),
-        )
+        seen = replace(pod, admission=admissions.get(name), ports=ports.get(uids.get(name, ""), ()))
+        pods[name] = replace(_blame_wrong_ports(seen), storage_due_s=storage.find_due_s(pod, raw))
     return Round(
         pods=pods,
         stored={pod.name: pod for pod in stored if pod.is_measured},
@@ -223,6 +229,7 @@ def parse_round(raw: Raw) -> Round:
         duration_s=record.get("duration_s", watched.duration_s),
         was_cut=record.get("was_cut", False),
         watched_s=watched.watched_s,
-        extended_s=json.loads(raw.get(EXTENSION_FILE, "{}")).get("seconds", 0.0),
+        extended_s=extension.get("seconds", 0.0),
+        limit_s=extension.get("limit_s", 0.0),
         traffic=parse_traffic(raw[SAMPLES_FILE]),
     )

@@ -32,8 +32,8 @@ START = (
 STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT_FILE}")
 ShouldStop = Callable[[Mapping[str, Status]], bool]
 """Decides from the status of each pod whether to end a window early."""
-Extend = Callable[[StageContext, Sequence[str], History], None]
-"""Continues to watch the named pods after the duration."""
+Extend = Callable[[StageContext, Sequence[str], History, bool], None]
+"""Continues to watch the named pods after the duration. The flag says that no other pods follow them."""
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
@@ -128,7 +128,7 @@ def run_window(
     with ctx.load.record() as snapshots:
         _wait(ctx, created, history, should_stop)
         if extend:
-            extend(ctx, created, history)
+            extend(ctx, created, history, True)
     pods = json.dumps(ctx.kubectl.get("pods", "-A"), indent=1) + "\n"
     output = ctx.host.run(Command(argv=STOP, timeout_s=150)).stdout
     events = read_pod_events(ctx)
@@ -168,7 +168,7 @@ def _create_pods(ctx: StageContext, names: Sequence[str], history: History, exte
             is_hook = bool(ctx.experiment.cases[group[0]].helm_hook)
             _wait(ctx, created, history, None if is_hook else _are_ready)
             if extend:
-                extend(ctx, created, history)
+                extend(ctx, created, history, False)
     return failures
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object, list_mappings
+from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
 from lab.rules.defaults import read_pod
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
@@ -17,7 +18,7 @@ from lab.stages.common.contention import MachineLoad
 from lab.workloads.common.containers import ContainerRecord
 from lab.workloads.common.downward_api import find_node_sized_variables
 from lab.workloads.common.timeline import Event, Kind
-from lab.workloads.watch.probes import OpenProbe, ProbeState
+from lab.workloads.watch.probes import OpenProbe, ProbeState, find_port
 from lab.workloads.watch.shutdown import Shutdown
 
 FULL = 0.9
@@ -51,15 +52,6 @@ class Usage:
     def is_full(self) -> bool:
         """Whether its peak is close enough to its limit to have caused an OOM kill."""
         return bool(self.limit_mib and self.peak_mib and self.peak_mib >= FULL * self.limit_mib)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FullVolume:
-    """An emptyDir volume that holds more than its ``sizeLimit``."""
-
-    name: str
-    used_bytes: int
-    limit: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -176,8 +168,10 @@ class WatchedPod:
     """The image volumes whose ``subPath`` the node's runtime ignores."""
     admission: Admission | None = None
     """What the API server said about its workload. Only `lab try` reads that."""
-    full_volumes: Sequence[FullVolume] = ()
-    """Only `lab try` measures them."""
+    eviction: str = ""
+    """The message of the kubelet's event. The status reports an eviction only after the containers have ended."""
+    storage_due_s: float | None = None
+    """When the kubelet should check its disk usage, if it has not yet. Only `lab try` reads that."""
     ports: Sequence[int] = ()
     """The TCP ports on which it was ever seen to listen. Only `lab try` samples them."""
 
@@ -185,6 +179,18 @@ class WatchedPod:
         """Return the spec of one of its containers or init containers."""
         containers = list_mappings(self.spec, "initContainers") + list_mappings(self.spec, "containers")
         return next((container for container in containers if container["name"] == name), {})
+
+    def list_closed_ports(self, name: str) -> list[int]:
+        """Return the ports of a container's failed probes on which the pod never listened, if it did on others."""
+        failed = {event.probe for event in self.containers[name].events if event.kind is Kind.PROBE_FAILED}
+        probed = {find_port(self.get_container_spec(name), probe) for probe in failed if probe}
+        return sorted(port for port in probed if port and self.ports and port not in self.ports)
+
+    def has_wrong_port(self, name: str) -> bool:
+        """Return whether a container listened, but not where it is probed. A starved node does not cause that."""
+        probed = {find_port(self.get_container_spec(name), probe) for probe in Probe}
+        has_listened = len(self.containers) == 1 or not probed.isdisjoint(self.ports)
+        return has_listened and bool(self.list_closed_ports(name))
 
     def find_first_s(self, kind: Kind) -> float | None:
         """Return the time of its first event of a kind."""

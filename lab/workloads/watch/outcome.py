@@ -29,8 +29,6 @@ ROUNDING_S = 1
 """The API server rounds times down to seconds."""
 CONTROLLER_LAG_S = 2
 """A controller learns of a pod's end so much later, and its deadline runs on."""
-VOLUME_CHECK_S = 130
-"""The kubelet measures a volume every one to two minutes, and looks for pods to evict every ten seconds."""
 
 
 class Outcome(enum.IntEnum):
@@ -72,7 +70,7 @@ class Cause(enum.Enum):
     NO_LONGER_READY = enum.auto()
     FAILING_PROBE = enum.auto()
     KEPT_RUNNING = enum.auto()
-    FULL_VOLUME = enum.auto()
+    BROKEN_PROBE = enum.auto()
     OVER_QUOTA = enum.auto()
     # These say why the lab cannot tell.
     STARVED = enum.auto()
@@ -89,6 +87,7 @@ class Cause(enum.Enum):
     PROBE_ERROR = enum.auto()
     PROBE_NOT_SEEN = enum.auto()
     PROBE_UNREPORTED = enum.auto()
+    STORAGE_UNCHECKED = enum.auto()
     NOT_YET_AVAILABLE = enum.auto()
     COMING_DEADLINE = enum.auto()
     UNAPPLIED_FIELDS = enum.auto()
@@ -166,6 +165,11 @@ class Assessment:
         return self.is_good and not self.reservations
 
     @property
+    def awaited(self) -> list[Indication]:
+        """What a longer watch decides. The lab waits for it, or else advises that duration."""
+        return [item for item in (*self.indications, *self.reservations) if item.needed_s and not item.starvation]
+
+    @property
     def exit_code(self) -> int:
         """That of `lab try --real-images` for this pod alone."""
         if self.outcome is Outcome.FAILED:
@@ -217,8 +221,8 @@ def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
 def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
     if failures := tuple(_iter_failures(pod)):
         return Assessment(Outcome.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
-    if pod.full_volumes:
-        return Assessment(Outcome.NOT_READY, (Indication(Cause.FULL_VOLUME, needed_s=_compute_eviction_s(pod)),))
+    if broken := tuple(_iter_broken_probes(pod, expected)):
+        return Assessment(Outcome.NOT_READY, broken)
     if starved := _find_starved(pod, expected):
         return _cannot_tell(starved)
     if pod.problem:
@@ -232,8 +236,19 @@ def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
     return overrun if overrun and overrun.outcome <= assessment.outcome else assessment
 
 
-def _compute_eviction_s(pod: WatchedPod) -> float:
-    return pod.end_s - (pod.started_s or pod.end_s) + VOLUME_CHECK_S
+def _iter_broken_probes(pod: WatchedPod, expected: Expectations) -> Iterator[Indication]:
+    """The kubelet discards the result of a probe that cannot run, so the container waits for it forever."""
+    for name, container in pod.containers.items():
+        probe = Probe.STARTUP if _find_startup_allowance(pod, name, expected) else Probe.READINESS
+        schedule = read_schedule(pod.get_container_spec(name), probe)
+        is_waiting = container.is_running and not container.ready
+        if not (schedule and is_waiting) or (expected.must_complete and probe is Probe.READINESS):
+            continue
+        results = [event for event in container.events if event.probe is probe]
+        has_only_errors = all(event.kind is Kind.PROBE_ERROR for event in results)
+        may_be_starved = schedule.is_command and container.was_starved
+        if has_only_errors and sum(event.count for event in results) > 1 and not may_be_starved:
+            yield Indication(Cause.BROKEN_PROBE, name, probe=probe)
 
 
 def _find_starved(pod: WatchedPod, expected: Expectations) -> Indication | None:
@@ -287,7 +302,7 @@ def _select(pod: WatchedPod, kind: str) -> dict[str, WatchedContainer]:
 
 def _iter_failures(pod: WatchedPod) -> Iterator[Indication]:
     has_run = any(container.was_created for container in pod.containers.values())
-    if pod.was_evicted or (has_run and pod.status and pod.status.reason):
+    if pod.was_evicted or (has_run and (pod.eviction or (pod.status and pod.status.reason))):
         yield Indication(Cause.ENDED_BY_KUBELET)
     for name, container in pod.containers.items():
         if container.is_at_fault:
@@ -382,7 +397,7 @@ def _check_signals(pod: WatchedPod) -> Assessment | None:
     names = [name for name, container in pod.containers.items() if container.was_signalled]
     if not names or _has_completed(pod):
         return None
-    if pod.starvation:
+    if pod.starvation and not any(map(pod.has_wrong_port, names)):
         return _cannot_tell(Indication(Cause.STARVED, names[0], starvation=pod.starvation))
     return Assessment(Outcome.FAILED, tuple(Indication(Cause.BEING_KILLED, name) for name in names))
 
@@ -533,6 +548,8 @@ def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indi
     ]
     indications += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
     indications += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
+    if pod.storage_due_s and pod.started_s:
+        indications.append(Indication(Cause.STORAGE_UNCHECKED, needed_s=pod.storage_due_s - pod.started_s))
     ready_times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
     available_s = max(ready_times, default=pod.end_s) + expected.min_ready_s
     if expected.min_ready_s and available_s > pod.end_s:

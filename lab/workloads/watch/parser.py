@@ -160,6 +160,7 @@ class _Window:
             is_cpu_shared="cpu" in _get_limits(pod.spec),
             usage=usage,
             problem=problem,
+            eviction=next((item.message for item in self._select_warnings(pod) if item.reason == "Evicted"), ""),
             warnings=warnings,
             events=events,
             invalid=self._invalid,

@@ -20,7 +20,6 @@ from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.parser import parse
-from lab.workloads.watch.probes import find_port
 from lab.workloads.watch.values import POD, POD_TITLE, RECORD
 from lab.workloads.watch.wording import describe_outcome, format_memory
 
@@ -102,8 +101,9 @@ def list_remarks(pod: WatchedPod) -> list[str]:
                 remarks.append(f"{name}{place}: {event.message}")
         if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
-        if closed_ports := _describe_closed_ports(pod, name):
-            remarks += closed_ports
+        if closed := pod.list_closed_ports(name):
+            listening = ", ".join(map(str, pod.ports))
+            remarks += [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
         elif _was_killed_while_starting(pod, container) and not container.was_starved:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
         if any(map(_DNS_ERROR.search, container.tail or ())):
@@ -117,17 +117,6 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     remarks += pod.jvm_kills
     remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
     return list(map(printable, remarks))
-
-
-def _describe_closed_ports(pod: WatchedPod, name: str) -> list[str]:
-    """Name the ports of a container's failed probes on which its pod never listened, if it did on others."""
-    if not pod.ports:
-        return []
-    failed = {event.probe for event in pod.containers[name].events if event.kind is Kind.PROBE_FAILED}
-    probed = {find_port(pod.get_container_spec(name), probe) for probe in failed if probe}
-    closed = sorted(port for port in probed if port and port not in pod.ports)
-    listening = ", ".join(map(str, pod.ports))
-    return [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
 
 
 def _find_passing_starvation(pod: WatchedPod, container: WatchedContainer) -> Starvation | None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import itertools
 from typing import assert_never
 
-from lab.core.formatting import MIB, count, format_size
+from lab.core.formatting import count
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.workloads.common.timeline import Kind, Limit
-from lab.workloads.watch.observation import FullVolume, Usage, WatchedContainer, WatchedPod
+from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import FAULTS, Assessment, Cause, Indication, Outcome, decide, list_error_codes
 
 _COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
@@ -81,7 +81,7 @@ def _describe_fault(pod: WatchedPod, container: WatchedContainer, indication: In
         Cause.START_ERROR: f"never started: {start_error}",
         Cause.ERROR_EXIT: f"exited with code {container.exit_code}",
         Cause.RESTART_OF_ALL: "was restarted with all containers",
-        Cause.RESTART: "restarted",
+        Cause.RESTART: "exited with code 0 and restarted" if container.exit_code == 0 else "restarted",
         Cause.BEING_KILLED: "is being killed by the kubelet, usually because of a probe or an eviction",
         Cause.COMING_RESTART: f"exited with code {container.exit_code}, and will be restarted",
     }[indication.cause]
@@ -107,7 +107,7 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
     expected = assessment.expectations
     match indication.cause:
         case Cause.ENDED_BY_KUBELET:
-            return pod.problem or "was evicted"
+            return pod.problem or (f"Evicted: {pod.eviction.strip()}" if pod.eviction else "was evicted")
         case Cause.OBSTACLE:
             has_started = pod.in_hook or pod.find_first_s(Kind.STARTED)
             return pod.problem if has_started else f"never started: {pod.problem}"
@@ -120,8 +120,10 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             assert indication.schedule is not None
             allowance = f"its startup probe allows {indication.schedule.allowance_s} s"
             return f"container {name} is still starting after {indication.elapsed_s:.0f} s; {allowance}"
-        case Cause.FULL_VOLUME:
-            return f"{' and '.join(map(_describe_volume, pod.full_volumes))}, so the kubelet will evict the pod"
+        case Cause.BROKEN_PROBE:
+            return f"the {indication.probe} probe of container {name} cannot run, so it does not become ready"
+        case Cause.STORAGE_UNCHECKED:
+            return "the kubelet has not checked its disk usage yet"
         case Cause.NEVER_READY:
             return f"container {name} never became ready"
         case Cause.NO_LONGER_READY:
@@ -193,10 +195,6 @@ def _describe_silent_probe(indication: Indication) -> str:
         return f"{subject} has not run yet, as the lab's kubelet is younger than its period of {schedule.period_s} s"
     delay = f"an initial delay of {schedule.delay_s} s and " if schedule.delay_s else ""
     return f"{subject} has no result yet, with {delay}a period of {schedule.period_s} s"
-
-
-def _describe_volume(volume: FullVolume) -> str:
-    return f"volume {volume.name} holds {format_size(volume.used_bytes / MIB)}, above its sizeLimit of {volume.limit}"
 
 
 def _add_starvation(text: str, indication: Indication) -> str:

@@ -1,25 +1,25 @@
 """Without --duration, the watch goes on only for pods that time can decide. The pods are those of a real watch."""
 
 import json
-import random
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
 
-from lab.nodes.host import LocalHost
 from lab.observe.events import Probe
-from lab.tools.tryout import extension, volumes
+from lab.tools.tryout import extension, rounds, storage
+from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
-from lab.workloads.common.timeline import parse_time
+from lab.workloads.common.timeline import Event, Kind, parse_time
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import decide
+from lab.workloads.watch.outcome import Outcome, decide
 from lab.workloads.watch.parser import preview
 from lab.workloads.watch.probes import OpenProbe, ProbeState
 from lab.workloads.watch.wording import describe_outcome
+from tests.helpers.load import starve
 from tests.helpers.raw import edit_pod, read_raw
 
 WATCH = read_raw("tests/data/captures/watch/raw")
@@ -83,7 +83,19 @@ def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
     assert "the liveness probe of container app is failing" in describe_outcome(hung)
 
 
-def extend(monkeypatch, find_at):
+def write_rounds(*starts_s, end="no resources are starved"):
+    """Return the log of the eviction manager's rounds, the newest first."""
+    line = '{:.6f} node kubelet[1]: I0101 00:00:00.0 1 eviction_manager.go:1] "Eviction manager: {}"\n'
+    return "".join(
+        line.format(time_s + 1, end) + line.format(time_s, "synchronize housekeeping") for time_s in starts_s
+    )
+
+
+def configure(period):
+    return {**WATCH, "configz.json": json.dumps({"kubeletconfig": {"volumeStatsAggPeriod": period}})}
+
+
+def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
     """Return the seconds that the extension waits, and its lines. ``find_at`` gives the pod after so many seconds."""
     sleeps = []
     lines = []
@@ -91,17 +103,18 @@ def extend(monkeypatch, find_at):
     monkeypatch.setattr("time.monotonic", lambda: sum(sleeps))
     monkeypatch.setattr(extension, "make_pod_name", lambda workload: workload.name)
     monkeypatch.setattr(extension, "read_expectations", lambda workload: Expectations())
+    monkeypatch.setattr(storage, "read_log", lambda ctx: write_rounds(END_S + checked_s))
     name = find_at(0)["metadata"]["name"]
     context = SimpleNamespace(
         experiment=SimpleNamespace(get_settings=lambda _: SimpleNamespace(duration_s=30)),
         kubectl=SimpleNamespace(raw=lambda _: WATCH["events-1.json"]),
-        cluster=SimpleNamespace(check_processes=lambda: None, texts=WATCH),
+        cluster=SimpleNamespace(check_processes=lambda: None, texts=configure("3s")),
         host=SimpleNamespace(run=lambda command: SimpleNamespace(stdout=str(END_S + sum(sleeps)))),
         find_pods=lambda _: {name: find_at(sum(sleeps))},
         progress=lines.append,
     )
     waiting = extension.Extension([SimpleNamespace(name=name, title="Pod web")])
-    waiting(context, [name], History())
+    waiting(context, [name], History(), is_last)
     assert waiting.seconds == sum(sleeps)
     return waiting.seconds, lines
 
@@ -126,28 +139,90 @@ def test_a_pod_that_is_ready_late_is_then_watched_for_the_usual_time(monkeypatch
     assert 30 <= END_S + seconds - parse_time(moment) <= 30 + extension.INTERVAL_S
 
 
+def delay_liveness(delay_s):
+    probe = {"tcpSocket": {"port": 80}, "initialDelaySeconds": delay_s}
+    return lambda seconds: find_pod("ready-1", {"spec.containers.0.livenessProbe": probe})
+
+
+def test_a_ready_pod_is_watched_until_its_delayed_liveness_probe_has_run(monkeypatch):
+    seconds, (line,) = extend(monkeypatch, delay_liveness(120))
+    assert 130 < END_S + seconds - WATCHED["ready-1"].started_s < 140
+    assert "the liveness probe of container app may not have run yet; waiting" in line
+
+
+@pytest.mark.parametrize(("delay_s", "is_last"), [(600, True), (120, False)])
+def test_a_liveness_probe_beyond_the_limit_or_before_a_hook_is_not_awaited(monkeypatch, delay_s, is_last):
+    assert extend(monkeypatch, delay_liveness(delay_s), is_last=is_last) == (0, [])
+
+
+def test_the_watch_lasts_until_the_kubelet_has_checked_the_disk_usage(monkeypatch):
+    seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("ready-1"), checked_s=40)
+    assert 41 <= seconds <= 41 + extension.INTERVAL_S
+    assert "the kubelet has not checked its disk usage yet; waiting" in line
+
+
 @pytest.mark.parametrize(
-    ("settings", "is_full"),
+    ("period", "volume", "start_s", "end", "is_checked"),
     [
-        ({"sizeLimit": "1Mi"}, True),
-        ({"sizeLimit": "3Mi"}, False),
-        ({"sizeLimit": "0"}, False),
-        ({"sizeLimit": "1Mi", "medium": "Memory"}, False),
-        ({}, False),
+        ("3s", "emptyDir", 20, "no resources are starved", True),
+        ("3s", "emptyDir", 20, "attempting to reclaim", True),
+        ("3s", "emptyDir", 5, "no resources are starved", False),
+        ("3s", "emptyDir", 20, "pods evicted, waiting for pod to be cleaned up", False),
+        ("1m0s", "emptyDir", 20, "no resources are starved", False),
+        ("1m0s", "configMap", 20, "no resources are starved", True),
     ],
 )
-def test_a_volume_above_its_limit_is_no_good_news(monkeypatch, tmp_path, settings, is_full):
-    monkeypatch.setattr(volumes, "_PATH", f"{tmp_path}/{{name}}")
-    (tmp_path / "tmp").mkdir()
-    (tmp_path / "tmp/blob").write_bytes(random.Random(0).randbytes(2 << 20))
-    declared = [{"name": "tmp", "emptyDir": settings}, {"name": "gone", "emptyDir": {"sizeLimit": "1"}}]
-    item = find_pod("ready-1", {"spec.volumes": declared})
-    sizes = json.loads(volumes.measure(LocalHost(), [item])).get("ready-1", {})
-    pod = replace(WATCHED["ready-1"], full_volumes=volumes.list_full(item["spec"], sizes))
+def test_only_a_whole_round_after_a_measurement_is_a_check(period, volume, start_s, end, is_checked):
+    pod = look_at("ready-1", {"spec.volumes": [{"name": "data", volume: {}}]})
+    raw = configure(period) | {storage.FILE: write_rounds(pod.started_s + start_s, end=end)}
+    assert (storage.find_due_s(pod, raw) is None) == is_checked
 
-    assert decide(pod).is_good != is_full
-    assert extension.is_pending(pod, decide(pod)) == is_full
-    assert ("volume tmp holds 2.0 MiB, above its sizeLimit of 1Mi" in describe_outcome(pod)) == is_full
+
+def test_an_eviction_that_has_begun_ends_the_wait():
+    item = find_pod("ready-1")
+    involved = {"kind": "Pod", **{key: item["metadata"][key] for key in ("name", "namespace", "uid")}}
+    event = json.loads(WATCH["events-1.json"])["items"][0]
+    event |= {"involvedObject": involved, "type": "Warning", "reason": "Evicted", "message": "Too much. "}
+    pod = preview(WATCH, [item], json.dumps({"items": [event]}), History(), END_S)["ready-1"]
+
+    assert (decide(pod).outcome, describe_outcome(pod)) == (Outcome.FAILED, "Evicted: Too much.")
+
+
+@pytest.mark.parametrize("probe", [Probe.STARTUP, Probe.READINESS])
+@pytest.mark.parametrize(("errors", "failures", "is_broken"), [(5, 0, True), (1, 0, False), (5, 1, False)])
+def test_a_probe_that_cannot_run_ends_the_wait(probe, errors, failures, is_broken):
+    fields = {
+        f"spec.containers.0.{probe}Probe": {"httpGet": {"port": "absent"}},
+        "status.containerStatuses.0.started": probe is Probe.READINESS,
+    }
+    pod = look_at("never-ready-7", fields)
+    counts = {Kind.PROBE_ERROR: errors, Kind.PROBE_FAILED: failures}
+    events = [
+        Event(kind=kind, time_s=END_S, pod="", uid="", probe=probe, count=count)
+        for kind, count in counts.items()
+        if count
+    ]
+    pod = replace(pod, containers={"app": replace(pod.containers["app"], events=events)})
+
+    assert extension.is_pending(pod, decide(pod)) != is_broken
+    assert (f"the {probe} probe of container app cannot run" in describe_outcome(pod)) == is_broken
+    watch = rounds.Round(pods={"web": pod}, stored={}, samples={}, duration_s=30, was_cut=False)
+    assert (build_row(watch, "web", "app", decide(pod))[0].text == "probe error") == is_broken
+
+
+@pytest.mark.parametrize(
+    ("listening", "outcome"), [([80], Outcome.FAILED), ([8080], Outcome.UNKNOWN), ([], Outcome.UNKNOWN)]
+)
+def test_a_starved_node_does_not_excuse_a_probe_of_the_wrong_port(listening, outcome):
+    raw = dict(WATCH)
+    edit_pod(raw, "pods-1.json", "probe-5", {"spec.containers.0.livenessProbe": {"httpGet": {"port": 8080}}})
+    records = [
+        {"kind": "start", "program": "pod-memory", "version": 1},
+        {"kind": "ports", "uid": find_pod("probe-5")["metadata"]["uid"], "ports": listening},
+        {"kind": "end"},
+    ]
+    raw[rounds.SAMPLES_FILE] = "\n".join(map(json.dumps, records))
+    assert decide(rounds.parse_round(starve(raw, END_S)).pods["probe-5"]).outcome is outcome
 
 
 @pytest.mark.parametrize(("listening", "is_named"), [([80], True), ([80, 8080], False), ([], False)])

@@ -178,6 +178,11 @@ def test_a_probe_comes_with_a_duration_that_outlasts_it(show):
         assert int(re.search(r"--duration (\d+) decides", " ".join(show(name)[1].split()))[1]) > kill_s
 
 
+def test_a_watch_that_could_go_on_advises_only_a_duration_beyond_its_limit(show):
+    raw = {**RAW, "extension.json": json.dumps({"seconds": 0, "limit_s": 300})}
+    assert "--duration 310 decides" in " ".join(show("unused", raws=(raw,))[1].split())
+
+
 def test_only_a_server_that_served_nothing_but_probes_is_idle():
     idle = {name: list(WATCH.list_idle(make_pod_name(workload))) for name, workload in WORKLOADS.items()}
     assert {name: containers for name, containers in idle.items() if containers} == {"unused": ["httpd"]}

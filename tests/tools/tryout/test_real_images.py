@@ -2,14 +2,17 @@
 
 import json
 import re
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
 import yaml
 
 from lab.cli.main import main
+from lab.cli.try_plan import TryFlags, _build_tables
 from lab.results.store import Store
 from lab.tools.tryout.output.conditions import describe_network
+from lab.tools.tryout.sizing import Size
 from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.helpers.images import build_shell_image
@@ -33,6 +36,12 @@ STOCK_PODS = str(Path(__file__).with_name("stock_pods.yaml"))
 def test_invalid_flags(flags, message, capsys):
     assert main(["try", "absent.yaml", *flags.split()]) == 2
     assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("flag", "period"), [("duration", "3s"), ("keep", None), ("find_limit", None)])
+def test_only_a_plain_watch_measures_volumes_more_often(flag, period):
+    flags = TryFlags.from_arguments(defaultdict(lambda: None, {"real_images": True, flag: 1}))
+    assert _build_tables(flags, Size())["kubelet"].get("volumeStatsAggPeriod") == period
 
 
 @pytest.mark.parametrize("has_services", [{"v1.36.5": True, "v1.37.1": False}, {"v1.37.1": False, "v1.36.5": True}])

@@ -11,6 +11,7 @@ from msgspec import structs
 from lab.core.formatting import MIB
 from lab.core.model import JSON, CommandError
 from lab.experiment import Experiment
+from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.kubernetes.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping
 from lab.observe.starvation import LOAD_FILE
@@ -19,7 +20,7 @@ from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.masked_output import mask_output
 from lab.stages.common.real_images import mask_text
-from lab.tools.tryout import extension, rounds, volumes
+from lab.tools.tryout import extension, rounds, storage
 from lab.tools.tryout.limits.bounds import Bounds
 from lab.tools.tryout.limits.narration import describe_round
 from lab.tools.tryout.limits.resources import apply_changes, list_changes
@@ -76,7 +77,7 @@ def collect_samples(ctx: StageContext, extend: watch.Extend | None = None) -> No
     """Watch the pods once."""
     with rounds.sample_memory(ctx):
         watch.collect(ctx, extend=extend)
-    ctx.save(volumes.FILE, volumes.measure(ctx.host, ctx.find_pods(ctx.experiment.pods).values()))
+    ctx.save(storage.FILE, storage.read_log(ctx))
 
 
 def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
@@ -85,7 +86,7 @@ def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
     def collect(ctx: StageContext) -> None:
         extend = extension.Extension(workloads)
         collect_life(ctx, extend)
-        ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds}) + "\n")
+        ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds, "limit_s": extension.LIMIT_S}) + "\n")
 
     def params(options: Options) -> JSON:
         return {**LIFE_STAGE.params(options), "extends_to_s": extension.LIMIT_S}
@@ -198,7 +199,7 @@ SAMPLING_STAGE: Stage = replace(WATCH, scripts=(*WATCH.scripts, rounds.SCRIPT), 
 LIFE_STAGE: Stage = replace(
     SAMPLING_STAGE,
     collect=collect_life,
-    params=lambda options: {**WATCH.params(options), "shutdown": True},
+    params=lambda options: {**WATCH.params(options), "shutdown": True, VOLUME_STATS.id: True},
 )
 SEARCH_STAGE: Stage = replace(
     SAMPLING_STAGE,

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB, format_size, group_pairs
+from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.manifest.workloads import list_mappings
 from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes
@@ -31,7 +32,6 @@ LEAST_SHORTFALL_MIB = 16
 """A memory request is far below the usage if it is less than this share of it, and short by this much."""
 KEEP_RUNNING = "It is restarted whenever it ends; a program that ends belongs in a Job or an init container."
 _REMEDIES = {
-    Cause.BEING_KILLED: "A longer --duration shows how it ends.",
     Cause.KEPT_RUNNING: "The kubelet stops only sidecars: init containers with `restartPolicy: Always`.",
     Cause.UNFINISHED: "Use a longer --duration.",
 }
@@ -167,16 +167,18 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
         if indication.cause is Cause.OOM_KILL:
             yield from _iter_oom_advice(answer, indication)
         elif indication.cause is Cause.ENDED_BY_KUBELET:
+            admission = answer.pod.admission
+            if answer.pod.eviction and admission and VOLUME_STATS.id in admission.effects:
+                yield f"If a volume caused that: {VOLUME_STATS.reason}."
             # The exit codes of its containers only follow from that.
             return
         elif indication.cause in (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART):
             yield from _iter_exit_advice(answer.pod, answer.pod.containers[indication.container])
         elif indication.cause in _REMEDIES:
             yield _REMEDIES[indication.cause]
-    if needed_s := max(
-        (indication.needed_s or 0 for indication in indications if not indication.starvation), default=0
-    ):
-        steps = math.floor(max(needed_s, answer.watch.duration_s + answer.watch.extended_s) / DURATION_STEP_S) + 1
+    if needed := [indication.needed_s or 0 for indication in answer.assessment.awaited]:
+        watch = answer.watch
+        steps = math.floor(max(*needed, watch.duration_s + watch.extended_s, watch.limit_s) / DURATION_STEP_S) + 1
         yield f"--duration {steps * DURATION_STEP_S} decides that."
     if _list_thrashing(answer.watch, answer.name):
         yield "Add --find-limit to test higher limits."

@@ -38,6 +38,7 @@ _LABELS = {
     Cause.NEVER_READY: "not ready",
     Cause.NO_LONGER_READY: "not ready",
     Cause.FAILING_PROBE: "probe fails",
+    Cause.BROKEN_PROBE: "probe error",
     Cause.KEPT_RUNNING: "still runs",
     Cause.STARVED: "cannot tell",
     Cause.UNCLEAR_STATE: "cannot tell",
