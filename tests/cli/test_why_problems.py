@@ -438,3 +438,13 @@ def test_a_quantity_with_thousands_of_digits_is_one_short_error(why, quantity):
     output = why(make_pod(resources={"requests": {"cpu": quantity}}), code=2)
     assert "requests.cpu is not a Kubernetes quantity" in output
     assert len(output) < 500
+
+
+def test_the_result_of_a_dry_run_is_not_a_pod_that_waits(why):
+    pod = make_pod() | {"status": {"phase": "Pending", "qosClass": "BestEffort"}}
+    assert "Not ready" not in why(pod)
+
+    pod["metadata"]["resourceVersion"] = "7"
+    [problem] = why(pod, flags="--json")[0]["problems"]
+    assert (problem["kind"], problem["reason"]) == ("not_ready", None)
+    assert "The pod is Pending" in problem["cause"]

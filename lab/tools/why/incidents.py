@@ -167,9 +167,11 @@ def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
 def _read_ready_condition(pod: Object, status: Object) -> Iterator[Incident]:
     conditions = {str(entry.get("type")): entry for entry in list_mappings(status, "conditions")}
     ready = conditions.get("Ready", {})
-    if ready.get("status") in ("False", False, "Unknown") or status.get("phase") == "Pending":
-        reason = _get_text(ready, "reason") or f"phase {status.get('phase')}"
-        message = _get_text(ready, "message") or ""
+    # The result of a dry run is Pending too, but it has no conditions and was never stored.
+    exists = conditions or get_mapping(pod, "metadata").get("resourceVersion")
+    if ready.get("status") in ("False", False, "Unknown") or (exists and status.get("phase") == "Pending"):
+        reason = _get_text(ready, "reason") or ""
+        message = _get_text(ready, "message") or f"The pod is {status.get('phase')}, and its status says no more."
         yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), reason=reason, message=message)
 
 
