@@ -19,6 +19,7 @@ from lab.stages.common.admission import format_claim_rejection, format_rejection
 from lab.stages.common.quota_records import EXCEEDED
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
+from lab.tools.inputs.scope import select_security_labels
 from lab.tools.tryout.namespaces import get_name, merge_warnings
 from lab.tools.why.computing import explain_stored
 from lab.tools.why.terminal import show_caveats
@@ -58,7 +59,7 @@ def dry_run(workloads: Sequence[Workload], flags: Sequence[str], objects: Sequen
         # The LimitRanges of the input do not apply here.
         warnings = tuple(warning for warning in workload.warnings if warning.kind != "LimitRange")
         show_caveats(replace(workload, context=(), warnings=warnings))
-    if any(workload.get_context(*NAMESPACED_KINDS, "Namespace") for workload in workloads):
+    if any(obj["kind"] in NAMESPACED_KINDS or select_security_labels(obj) for obj in objects):
         console.show("Your cluster's LimitRanges, quotas and namespace labels apply, not those in the file.", "dim")
     return EXIT_OK
 

@@ -130,3 +130,11 @@ def test_a_namespace_that_only_the_input_has_is_replaced(try_live, flags, namesp
     pod, output = try_live({}, [make_object("Namespace", "shop")], *flags)
     assert pod["metadata"]["namespace"] == namespace
     assert ("Namespace shop is not installed yet" in output) == (not flags)
+
+
+@pytest.mark.parametrize("labels", [{}, {"pod-security.kubernetes.io/enforce": "restricted"}])
+def test_the_labels_of_a_namespace_are_mentioned_only_if_it_has_some(try_live, labels):
+    namespace = make_object("Namespace", "shop")
+    namespace["metadata"]["labels"] = labels
+    _, output = try_live({}, [namespace], lookup=(0, b"shop"))
+    assert ("not those in the file" in output) == bool(labels)
