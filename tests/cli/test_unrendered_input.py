@@ -33,7 +33,7 @@ def test_a_missing_program_comes_first(files, first, code):
 
     assert (actual, output.splitlines()[: len(first)]) == (code, first)
     assert run("scan . --render --strict")[0] == 1
-    assert run_json("scan . --render")["answer"].startswith(first[0])
+    assert run_json("scan . --render")["answer"].startswith("AFFECTED" if code else first[0])
     assert first[0] in run("scan . --render -o codequality")[1]
     assert "NOT RENDERED" not in run("scan .")[1]
 
@@ -51,6 +51,24 @@ def test_the_lines_of_a_template_are_checked_whatever_its_suffix(suffix):
 
     assert list_findings("scan .") == [(f"web{suffix}", 6, "possible")]
     assert run("scan .")[0] == 1
+
+
+def test_a_block_in_a_template_is_no_object_and_gets_no_advice_in_another_language():
+    write({"web.j2": pod(spec="  resources: {{ size }}\n")})
+
+    code, output = run("scan .")
+
+    assert (code, run_json("scan .")["objects"]) == (1, 0)
+    assert "fix: render `resources` only if it has content\n" in output
+
+
+@pytest.mark.parametrize("statement", ["{% include 'a' %}", "{# a #}", "%{ if a ~}", "${a}", "<% if a -%>"])
+def test_a_statement_at_the_margin_does_not_end_a_block(statement):
+    filled = f"  resources:\n    limits:\n{statement}\n      cpu: 1\n"
+    name = "  hostname: {{ name }}-a\n"
+    write({"filled.tmpl": pod(spec=name + filled), "empty.tmpl": pod(spec=f"{name}{EMPTY_BLOCK}{statement}\n")})
+
+    assert list_findings("scan .") == [("empty.tmpl", 6, "possible")]
 
 
 @pytest.mark.parametrize(

@@ -188,7 +188,7 @@ class Report:
     @property
     def found_nothing(self) -> bool:
         """Whether there was nothing to read: no file, an empty cluster, or no object in the namespace."""
-        return not self.objects and (not self.files or bool(self.other_namespaces))
+        return not (self.objects or self.diagnoses) and (not self.files or bool(self.other_namespaces))
 
     @property
     def exit_code(self) -> int:
@@ -204,8 +204,9 @@ class Report:
     def format_headline(self) -> str:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
         text, _ = self.summarize()
-        unevaluated = "" if self.hits else format_count(self.unevaluated)
-        return " ".join([*self.format_missing_programs(), text, unevaluated]).rstrip()
+        if self.hits or not self.unevaluated:
+            return text
+        return " ".join([*self.format_missing_programs(), text, format_count(self.unevaluated)])
 
     def format_missing_programs(self) -> list[str]:
         """Return a line for each program that ``--render`` needed and could not use. They precede the answer."""

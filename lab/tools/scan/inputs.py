@@ -120,14 +120,9 @@ class Scan:
             self._walker.skip_scalars(text, file)
 
     def _skip_text(self, text: str, file: str) -> None:
-        """Account for text that is not parsed. If it is a template, check its lines; a block counts as an object."""
-        if not self._walker.skip_text(text, file):
-            return
-        from lab.tools.scan.templates import diagnose_template
-
-        for hit in diagnose_template(SourceText(text), file):
-            self.report.objects += 1
-            self._pods.add(hit)
+        """Account for text that is not parsed. If it is a template, check its lines."""
+        if self._walker.skip_text(text, file):
+            self._add_template(SourceText(text), file)
 
     def _split_terraform(self, text: str, file: str) -> list[SourceText]:
         """Return the heredocs to scan, and account for the rest of a Terraform file."""
@@ -156,7 +151,8 @@ class Scan:
             self._walker.add_error(problem, source)
             return
         self.report.objects += 1
-        self._add_template(problem.source, source.file)
+        advice = "; for a definite answer: lab scan --helm CHART -f values.yaml"
+        self._add_template(problem.source, source.file, advice)
         if is_part or not RELEVANT.search(source.text):
             self._walker.skip_text(problem.source.text, source.file)
         else:
@@ -301,17 +297,13 @@ class Scan:
                 if self._walker.scopes.is_selected(entry.file, get_namespace(entry.value)):
                     self._add_item(entry)
             elif entry.source is not None:
-                self._add_template(entry.source, item.file, namespace, format_title(item.value))
+                self._add_template(entry.source, item.file, namespace=namespace, inside=format_title(item.value))
 
-    def _add_template(self, text: SourceText, file: str, namespace: str | None = None, inside: str = "") -> None:
+    def _add_template(self, text: SourceText, file: str, advice: str = "", **place: Any) -> None:
         from lab.tools.scan.templates import diagnose_template
 
         for hit in diagnose_template(text, file):
-            if inside:
-                self._pods.add(replace(hit, namespace=namespace, inside=inside))
-            else:
-                note = f"{hit.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
-                self._pods.add(replace(hit, namespace=namespace, note=note))
+            self._pods.add(replace(hit, note=f"{hit.note}{advice}", **place))
 
 
 def _is_written(workload: Workload) -> bool:

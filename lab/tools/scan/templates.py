@@ -139,7 +139,7 @@ def find_blocks(text: str) -> Iterator[Block]:
         controls: list[str] = []
         for earlier in (*lines[:number], actions):
             update_controls(controls, earlier)
-        below = [value, *_read_block(lines[number + 1 :], len(spaces))]
+        below = [value] if value.strip() == "{}" else [value, *_read_block(lines[number + 1 :], len(spaces))]
         block = Block(number, "\n".join(_COMMENT.sub("", entry) for entry in below), tuple(controls))
         if _may_be_empty(block):
             yield block
@@ -230,7 +230,8 @@ def _suggest_guard(text: str) -> str:
     rebinds_dot = _has_keyword([text], ("with", "range"))
     is_known = len(rendered) == 1 and not rebinds_dot and "$" not in text
     condition = f"if {rendered.pop()}" if is_known else "if …"
-    return f"render `resources` only if it has content: {{{{- {condition} }}}} before it, {{{{- end }}}} after it"
+    go_syntax = f": {{{{- {condition} }}}} before it, {{{{- end }}}} after it" if _find_values(text) else ""
+    return f"render `resources` only if it has content{go_syntax}"
 
 
 def _measure_indent(line: str) -> int | None:
@@ -312,7 +313,8 @@ def _is_only_control(line: str) -> bool:
 def _ends_block(line: str, indent: int) -> bool:
     depth = _measure_indent(line)
     if depth is not None:
-        return depth <= indent
+        # What Jinja, Terraform or ERB prints may belong to the block, whatever the indentation of the statement.
+        return depth <= indent and not line.lstrip().startswith(("{%", "{#", "%{", "${", "<%"))
     if line.lstrip().startswith("#") or not _list_printing([line]):
         return False
     # The indentation of an action says little about its output.
