@@ -1,4 +1,4 @@
-"""Workloads from a seed: kinds, replicas, quotas, claims, mistakes, slow starts, probes, hooks, deadlines and exits."""
+"""Workloads from a seed: kinds, quotas, storage, mistakes, slow starts, probes, hooks, deadlines and exits."""
 
 import random
 
@@ -126,6 +126,45 @@ def build_workload(rng, name):
     return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": job}
 
 
+def build_late_deciders(rng):
+    """Return servers about which the kubelet decides late: by a delayed probe, or by each of its rules for storage."""
+
+    def write(path, mib):
+        return f"dd if=/dev/zero {path} bs=1M count={mib}; {SERVE}"
+
+    def build(name, script, *, volume=None, limit=None, fields=None, **probes):
+        app = build_container("app", script, **probes)
+        app["resources"]["limits"] |= {"memory": "64Mi"} | ({"ephemeral-storage": limit} if limit else {})
+        spec = {"containers": [app], "volumes": [{"name": "state", "emptyDir": volume or {}}], **(fields or {})}
+        metadata = {"name": name, "labels": {"app": name}}
+        return {
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": metadata,
+            "spec": spec | {"terminationGracePeriodSeconds": 2},
+        }
+
+    delay = {"initialDelaySeconds": rng.choice([35, 45]), "periodSeconds": 3}
+    over_mib = rng.choice([8, 12])
+    into_volume = write("of=/state/data", over_mib)
+    small = {"sizeLimit": "5Mi"}
+    # Its limit raises that of the pod, so that only the container's own limit is exceeded.
+    roomy = build_container("proxy", IDLE)
+    roomy["resources"]["limits"]["ephemeral-storage"] = "100Mi"
+    container_limit = build("container-limit", write("of=/tmp/data", over_mib), limit="5Mi")
+    container_limit["spec"]["containers"].append(roomy)
+    return [
+        build("late-pass", SERVE, livenessProbe=OPEN | delay),
+        build("late-kill", SERVE, livenessProbe=CLOSED | delay),
+        build("broken-probe", SERVE, startupProbe={"httpGet": {"port": "absent"}, "periodSeconds": 2}),
+        build("within-limits", write("of=/state/data", 2), volume=small, limit="5Mi"),
+        build("volume-limit", into_volume, volume=small),
+        build("pod-limit", into_volume, limit="5Mi"),
+        container_limit,
+        build("critical", into_volume, volume=small, limit="5Mi", fields={"priorityClassName": "system-node-critical"}),
+    ]
+
+
 def add_claim(rng, metadata, fields):
     name = metadata["name"]
     metadata |= {"namespace": name, "annotations": {STORAGE: rng.choice(["500Mi", "2Gi", "3Gi", "3Gi"])}}
@@ -198,4 +237,4 @@ def generate(seed, count):
             add_mistake(rng, workload)
         has_migration = QUOTA in workload["metadata"].get("annotations", {}) and rng.random() < 0.7
         groups.append([build_migration(rng, workload), workload] if has_migration else [workload])
-    return groups
+    return groups + [[workload] for workload in build_late_deciders(rng)]

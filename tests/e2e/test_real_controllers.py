@@ -34,6 +34,8 @@ SMALL_BATCH = 2
 """On a slow machine, the start of eight pods starves the node. The lab then advises fewer pods."""
 ORACLE_S = 100
 """From the creation of a batch. The slowest pod is ready, or killed, about a minute after its start."""
+STORAGE_S = 220
+"""A stock kubelet starts to measure a pod's volumes within a minute, and repeats that within two."""
 LAB = f"""
 from lab.cli.main import start
 from lab.tools.tryout import extension
@@ -88,7 +90,8 @@ def ask_the_lab(names, folder, cache, artifacts):
 def ask_the_cluster(names, cluster):
     """Return whether the news about each workload is good."""
     accepted = [name for name in names if submit(WORKLOADS[name], cluster)]
-    time.sleep(ORACLE_S)
+    has_storage_limit = "ephemeral-storage" in json.dumps([WORKLOADS[name] for name in names])
+    time.sleep(STORAGE_S if has_storage_limit else ORACLE_S)
     objects = json.loads(cluster.kubectl("get", "pods,jobs", "-A", "-o", "json"))["items"]
     news = {name: name in accepted and is_good(name, objects, cluster) for name in names}
     cluster.kubectl("delete", "cronjobs,jobs,deployments,statefulsets,daemonsets,pods", "-A", "-l", "app")
