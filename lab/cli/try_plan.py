@@ -213,9 +213,8 @@ def _build_tables(flags: TryFlags, size: Size) -> dict[str, JSON]:
     }
     if flags.keep or flags.find_limit or size.memory_mib:
         tables["kubelet"] = DEFAULT_EVICTION
-    if flags.real_images and not (flags.keep or flags.find_limit):
-        tables["kubelet"] = {**tables["kubelet"], "volumeStatsAggPeriod": VOLUME_PERIOD}
     if flags.real_images:
+        tables["kubelet"] = {**tables["kubelet"], "volumeStatsAggPeriod": VOLUME_PERIOD}
         watch = {"duration_s": flags.duration} if flags.duration else {}
         tables["stages"] = {"watch": watch}
     return tables

@@ -312,6 +312,6 @@ EARLY_EVICTION = (
     Decision(
         values=PHASE | EVICTIONS,
         action="measures the volumes of {pods} more often than a stock kubelet",
-        remedy="add --keep for a stock kubelet",
+        remedy="apply the pod to a cluster from --keep without --real-images, whose kubelet is stock",
     ),
 )

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import json
-
 from lab.core.model import Raw
-from lab.experiment.substitution.real_rows import VOLUME_PERIOD
-from lab.manifest.workloads import list_mappings
+from lab.nodes import journal
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
 from lab.stages.common.context import StageContext
@@ -16,22 +13,19 @@ from lab.workloads.watch.observation import WatchedPod
 FILE = "storage-1.log"
 USAGE_AGE_S = 15
 """The runtime measures a container's files every ten seconds, and the kubelet a volume within twice its period."""
-STOCK_VOLUME_AGE_S = 120
 CHECK_INTERVAL_S = 10
 
 
 def read_log(ctx: StageContext) -> str:
     """Return the content of :data:`FILE`: the latest rounds of the eviction manager. journalctl fails without any."""
     selection = (f"--unit={ctx.cluster.kubelet_unit}", f"--grep={STORAGE_CHECK_PATTERN}", "--lines=20")
-    return ctx.host.run(Command(argv=("journalctl", "--output=short-unix", *selection), check=False)).stdout
+    return journal.run_reader(ctx.host, Command(argv=(*journal.JOURNALCTL, *selection), check=False)).stdout
 
 
 def find_due_s(pod: WatchedPod, raw: Raw) -> float | None:
     """Return when the kubelet should check what the pod's last container wrote at its start, unless it has."""
     if FILE not in raw:
         return None
-    is_stock = json.loads(raw["configz.json"])["kubeletconfig"]["volumeStatsAggPeriod"] != VOLUME_PERIOD
-    has_volume = any("emptyDir" in volume for volume in list_mappings(pod.spec, "volumes"))
     started_s = max((event.time_s or 0 for event in pod.events if event.kind is Kind.STARTED), default=0)
-    measured_s = started_s + (STOCK_VOLUME_AGE_S if is_stock and has_volume else USAGE_AGE_S)
+    measured_s = started_s + USAGE_AGE_S
     return None if find_storage_check_s(raw[FILE], pod.end_s) >= measured_s else measured_s + CHECK_INTERVAL_S

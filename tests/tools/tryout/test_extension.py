@@ -91,10 +91,6 @@ def write_rounds(*starts_s, end="no resources are starved"):
     )
 
 
-def configure(period):
-    return {**WATCH, "configz.json": json.dumps({"kubeletconfig": {"volumeStatsAggPeriod": period}})}
-
-
 def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
     """Return the seconds that the extension waits, and its lines. ``find_at`` gives the pod after so many seconds."""
     sleeps = []
@@ -108,7 +104,7 @@ def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
     context = SimpleNamespace(
         experiment=SimpleNamespace(get_settings=lambda _: SimpleNamespace(duration_s=30)),
         kubectl=SimpleNamespace(raw=lambda _: WATCH["events-1.json"]),
-        cluster=SimpleNamespace(check_processes=lambda: None, texts=configure("3s")),
+        cluster=SimpleNamespace(check_processes=lambda: None, texts=WATCH),
         host=SimpleNamespace(run=lambda command: SimpleNamespace(stdout=str(END_S + sum(sleeps)))),
         find_pods=lambda _: {name: find_at(sum(sleeps))},
         progress=lines.append,
@@ -162,19 +158,17 @@ def test_the_watch_lasts_until_the_kubelet_has_checked_the_disk_usage(monkeypatc
 
 
 @pytest.mark.parametrize(
-    ("period", "volume", "start_s", "end", "is_checked"),
+    ("start_s", "end", "is_checked"),
     [
-        ("3s", "emptyDir", 20, "no resources are starved", True),
-        ("3s", "emptyDir", 20, "attempting to reclaim", True),
-        ("3s", "emptyDir", 5, "no resources are starved", False),
-        ("3s", "emptyDir", 20, "pods evicted, waiting for pod to be cleaned up", False),
-        ("1m0s", "emptyDir", 20, "no resources are starved", False),
-        ("1m0s", "configMap", 20, "no resources are starved", True),
+        (20, "no resources are starved", True),
+        (20, "attempting to reclaim", True),
+        (5, "no resources are starved", False),
+        (20, "pods evicted, waiting for pod to be cleaned up", False),
     ],
 )
-def test_only_a_whole_round_after_a_measurement_is_a_check(period, volume, start_s, end, is_checked):
-    pod = look_at("ready-1", {"spec.volumes": [{"name": "data", volume: {}}]})
-    raw = configure(period) | {storage.FILE: write_rounds(pod.started_s + start_s, end=end)}
+def test_only_a_whole_round_after_a_measurement_is_a_check(start_s, end, is_checked):
+    pod = look_at("ready-1")
+    raw = WATCH | {storage.FILE: write_rounds(pod.started_s + start_s, end=end)}
     assert (storage.find_due_s(pod, raw) is None) == is_checked
 
 

@@ -195,16 +195,21 @@ def _list_limit_ranges(experiment: Experiment, namespace: str) -> list[JSON]:
     return limit_ranges
 
 
-SAMPLING_STAGE: Stage = replace(WATCH, scripts=(*WATCH.scripts, rounds.SCRIPT), collect=collect_samples)
+SAMPLING_STAGE: Stage = replace(
+    WATCH,
+    scripts=(*WATCH.scripts, rounds.SCRIPT),
+    collect=collect_samples,
+    params=lambda options: {**WATCH.params(options), VOLUME_STATS.id: True},
+)
 LIFE_STAGE: Stage = replace(
     SAMPLING_STAGE,
     collect=collect_life,
-    params=lambda options: {**WATCH.params(options), "shutdown": True, VOLUME_STATS.id: True},
+    params=lambda options: {**SAMPLING_STAGE.params(options), "shutdown": True},
 )
 SEARCH_STAGE: Stage = replace(
     SAMPLING_STAGE,
     collect=collect_search,
     checkpoint=rounds.ROUND_FILE,
-    params=lambda options: {**WATCH.params(options), "find_limit": True},
+    params=lambda options: {**SAMPLING_STAGE.params(options), "find_limit": True},
     seconds=lambda experiment, options: TYPICAL_ROUNDS * WATCH.seconds(experiment, options),
 )
