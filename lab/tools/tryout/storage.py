@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import re
+
 from lab.core.model import Raw
 from lab.nodes import journal
 from lab.nodes.host import Command
@@ -14,17 +17,20 @@ FILE = "storage-1.log"
 USAGE_AGE_S = 15
 """The runtime measures a container's files every ten seconds, and the kubelet a volume within twice its period."""
 CHECK_INTERVAL_S = 10
+_NAMES_A_LIMIT = re.compile('"sizeLimit"|"ephemeral-storage"')
 
 
 def read_log(ctx: StageContext) -> str:
     """Return the content of :data:`FILE`: the latest rounds of the eviction manager. journalctl fails without any."""
     selection = (f"--unit={ctx.cluster.kubelet_unit}", f"--grep={STORAGE_CHECK_PATTERN}", "--lines=20")
-    return journal.run_reader(ctx.host, Command(argv=(*journal.JOURNALCTL, *selection), check=False)).stdout
+    return journal.run_reader(
+        ctx.host, Command(argv=(*journal.JOURNALCTL, *selection), check=False, repeatable=True)
+    ).stdout
 
 
 def find_due_s(pod: WatchedPod, raw: Raw) -> float | None:
     """Return when the kubelet should check what the pod's last container wrote at its start, unless it has."""
-    if FILE not in raw:
+    if FILE not in raw or not _NAMES_A_LIMIT.search(json.dumps(pod.spec)):
         return None
     started_s = max((event.time_s or 0 for event in pod.events if event.kind is Kind.STARTED), default=0)
     measured_s = started_s + USAGE_AGE_S

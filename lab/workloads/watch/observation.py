@@ -190,7 +190,9 @@ class WatchedPod:
         """Return whether a container listened, but not where it is probed. A starved node does not cause that."""
         probed = {find_port(self.get_container_spec(name), probe) for probe in Probe}
         has_listened = len(self.containers) == 1 or not probed.isdisjoint(self.ports)
-        return has_listened and bool(self.list_closed_ports(name))
+        # A program may open a port that its container declares long after its other ones.
+        declared = {port.get("containerPort") for port in list_mappings(self.get_container_spec(name), "ports")}
+        return has_listened and not declared.issuperset(self.list_closed_ports(name))
 
     def find_first_s(self, kind: Kind) -> float | None:
         """Return the time of its first event of a kind."""

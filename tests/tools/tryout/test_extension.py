@@ -151,8 +151,15 @@ def test_a_liveness_probe_beyond_the_limit_or_before_a_hook_is_not_awaited(monke
     assert extend(monkeypatch, delay_liveness(delay_s), is_last=is_last) == (0, [])
 
 
+LIMITED = {"spec.volumes": [{"name": "data", "emptyDir": {"sizeLimit": "5Mi"}}]}
+
+
+def test_a_pod_without_a_limit_does_not_wait_for_the_check_of_its_disk_usage(monkeypatch):
+    assert extend(monkeypatch, lambda seconds: find_pod("ready-1"), checked_s=40) == (0, [])
+
+
 def test_the_watch_lasts_until_the_kubelet_has_checked_the_disk_usage(monkeypatch):
-    seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("ready-1"), checked_s=40)
+    seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("ready-1", LIMITED), checked_s=40)
     assert 41 <= seconds <= 41 + extension.INTERVAL_S
     assert "the kubelet has not checked its disk usage yet; waiting" in line
 
@@ -167,7 +174,7 @@ def test_the_watch_lasts_until_the_kubelet_has_checked_the_disk_usage(monkeypatc
     ],
 )
 def test_only_a_whole_round_after_a_measurement_is_a_check(start_s, end, is_checked):
-    pod = look_at("ready-1")
+    pod = look_at("ready-1", LIMITED)
     raw = WATCH | {storage.FILE: write_rounds(pod.started_s + start_s, end=end)}
     assert (storage.find_due_s(pod, raw) is None) == is_checked
 

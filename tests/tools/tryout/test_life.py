@@ -182,8 +182,7 @@ def test_on_a_real_node(cache, artifacts, tmp_path, monkeypatch, capsys):
         "Pod migration: completed.",
         "Pod in-hook: container app is still in its postStart hook.",
         "Pod all-again: container app exited with code 7.",
-        "Pod deaf: ready",
-        "When deleted, container app did not exit within",
+        "Pod deaf: ready. When deleted, container app did not exit within",
         "the preStop hook of container app failed",
     ):
         assert text in output

@@ -38,10 +38,10 @@ def test_invalid_flags(flags, message, capsys):
     assert message in capsys.readouterr().err
 
 
-@pytest.mark.parametrize(("flag", "period"), [("duration", "3s"), ("keep", None), ("find_limit", None)])
-def test_only_a_plain_watch_measures_volumes_more_often(flag, period):
+@pytest.mark.parametrize("flag", ["duration", "keep", "find_limit"])
+def test_every_watch_measures_volumes_more_often(flag):
     flags = TryFlags.from_arguments(defaultdict(lambda: None, {"real_images": True, flag: 1}))
-    assert _build_tables(flags, Size())["kubelet"].get("volumeStatsAggPeriod") == period
+    assert _build_tables(flags, Size())["kubelet"].get("volumeStatsAggPeriod") == "3s"
 
 
 @pytest.mark.parametrize("has_services", [{"v1.36.5": True, "v1.37.1": False}, {"v1.37.1": False, "v1.36.5": True}])

@@ -168,7 +168,8 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
             yield from _iter_oom_advice(answer, indication)
         elif indication.cause is Cause.ENDED_BY_KUBELET:
             admission = answer.pod.admission
-            if answer.pod.eviction and admission and VOLUME_STATS.id in admission.effects:
+            has_volume = any("emptyDir" in volume for volume in list_mappings(answer.pod.spec, "volumes"))
+            if answer.pod.eviction and has_volume and admission and VOLUME_STATS.id in admission.effects:
                 yield f"If a volume caused that: {VOLUME_STATS.reason}."
             # The exit codes of its containers only follow from that.
             return
