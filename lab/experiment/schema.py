@@ -191,7 +191,7 @@ class Step(TomlTable, frozen=True):
         action = self.resize or self.exec or self.patch
         if action:
             return to_tuple(action.pod)
-        return to_tuple(self.apply or self.delete)
+        return to_tuple(self.delete if self.apply is None else self.apply)
 
 
 class StageSettings(TomlTable, frozen=True):
