@@ -79,10 +79,18 @@ def build_dry_runs() -> list[dict[str, Any]]:
     return pods
 
 
-def write(name: str, objects: list[dict[str, Any]]) -> None:
-    """Write a file of the experiment."""
-    text = yaml.dump_all(objects, Dumper=_Dumper, sort_keys=False, default_flow_style=None)
-    (FOLDER / name).write_text(HEADER.format("../" * name.count("/")) + text, encoding="utf-8")
+def render() -> dict[str, str]:
+    """Return the text of each generated file, by its path in the experiment."""
+    files = {
+        "manifests/pods.yaml": build_grid(),
+        "manifests/runtime-classes.yaml": RUNTIME_CLASSES,
+        "dry-runs.yaml": build_dry_runs(),
+    }
+    texts = {}
+    for name, objects in files.items():
+        header = HEADER.format("../" * name.count("/"))
+        texts[name] = header + yaml.dump_all(objects, Dumper=_Dumper, sort_keys=False, default_flow_style=None)
+    return texts
 
 
 class _Dumper(yaml.SafeDumper):
@@ -91,6 +99,5 @@ class _Dumper(yaml.SafeDumper):
 
 
 if __name__ == "__main__":
-    write("manifests/pods.yaml", build_grid())
-    write("manifests/runtime-classes.yaml", RUNTIME_CLASSES)
-    write("dry-runs.yaml", build_dry_runs())
+    for path, text in render().items():
+        (FOLDER / path).write_text(text, encoding="utf-8")

@@ -87,7 +87,9 @@ def test_one_kernel_measured_the_reference(experiment, attempts):
 def test_the_manifest_of_the_survey_is_what_its_generator_writes():
     folder = ROOT / "experiments/survey"
     generator = runpy.run_path(str(folder / "generate.py"))
-    assert generator["render"]() == (folder / "manifests/pods.yaml").read_text()
+    texts = generator["render"]()
+    assert len(texts) == 3
+    assert texts == {name: (folder / name).read_text() for name in texts}
 
 
 def test_no_attempt_needs_git(experiment, attempts, tmp_path):
