@@ -8,9 +8,7 @@ from lab.cli.main import build_app, main
 
 def parse(subcommand, *args):
     command = typer.main.get_command(build_app(subcommand)).commands[subcommand]
-    required = [
-        "any" for parameter in command.params if parameter.param_type_name == "argument" and parameter.required
-    ]
+    required = ["any" for parameter in command.params if parameter.param_type_name == "argument" and parameter.required]
     return command.make_context(subcommand, [*required, *args]).params
 
 
