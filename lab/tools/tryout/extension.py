@@ -37,7 +37,7 @@ def is_pending(pod: WatchedPod, assessment: Assessment) -> bool:
     """Return whether a watch of up to :data:`LIMIT_S` can decide something that is still open."""
     if assessment.outcome is Outcome.FAILED:
         return False
-    if any((item.needed_s or 0) <= LIMIT_S for item in assessment.awaited):
+    if any((item.soonest_s or item.needed_s or 0) <= LIMIT_S for item in assessment.awaited):
         return True
     is_unexplained = not assessment.is_good and not assessment.indications
     return is_unexplained or any(_can_pass(pod, assessment, indication) for indication in assessment.indications)

@@ -141,6 +141,8 @@ class Indication:
     elapsed_s: float | None = None
     needed_s: float | None = None
     """How long a watch has to last to decide it."""
+    soonest_s: float | None = None
+    """How long it has to last for a first answer, if that comes before ``needed_s``."""
     starvation: Starvation | None = None
     schedule: Schedule | None = None
 
@@ -512,8 +514,10 @@ def _check_probes(pod: WatchedPod, expected: Expectations) -> Assessment | None:
 
 def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[Indication]:
     def build(name: str, item: OpenProbe) -> Indication:
-        needed_s = item.decided_s - (pod.started_s or item.decided_s)
-        return Indication(cause, name, probe=item.probe, needed_s=needed_s, starvation=item.starvation)
+        started_s = pod.started_s or item.decided_s
+        needed_s = item.decided_s - started_s
+        soonest_s = item.first_result_s and item.first_result_s - started_s
+        return Indication(cause, name, item.probe, needed_s=needed_s, soonest_s=soonest_s, starvation=item.starvation)
 
     indications = []
     for name, container in pod.containers.items():

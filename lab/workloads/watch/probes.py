@@ -85,6 +85,8 @@ class OpenProbe:
     since_s: float
     """When it last failed, or when it could first run."""
     decided_s: float
+    first_result_s: float | None = None
+    """When its first failure would show, if it may not have run yet."""
     starvation: Starvation | None = None
     """The evidence that the node may have made it fail."""
 
@@ -149,7 +151,9 @@ def _judge(probe: Probe, schedule: Schedule, state: ProbeState, since_s: float, 
     is_recent = life.end_s <= since_s + max(schedule.period_s, schedule.timeout_s) + LAG_S
     if state is ProbeState.FAILING and not is_recent:
         state = ProbeState.UNCLEAR
-    if state is ProbeState.NOT_SEEN and life.end_s > since_s + schedule.compute_time_s(1):
+    result_s = since_s + schedule.compute_time_s(1)
+    if state is ProbeState.NOT_SEEN and life.end_s > result_s:
         state = ProbeState.UNREPORTED
     decided_s = since_s + schedule.compute_time_s(schedule.threshold)
-    return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s)
+    first_result_s = result_s if state is ProbeState.NOT_SEEN else None
+    return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s, first_result_s=first_result_s)

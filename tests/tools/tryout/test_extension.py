@@ -135,13 +135,15 @@ def test_a_pod_that_is_ready_late_is_then_watched_for_the_usual_time(monkeypatch
     assert 30 <= END_S + seconds - parse_time(moment) <= 30 + extension.INTERVAL_S
 
 
-def delay_liveness(delay_s):
-    probe = {"tcpSocket": {"port": 80}, "initialDelaySeconds": delay_s}
+def delay_liveness(delay_s, failures=3):
+    probe = {"tcpSocket": {"port": 80}, "initialDelaySeconds": delay_s, "failureThreshold": failures}
     return lambda seconds: find_pod("ready-1", {"spec.containers.0.livenessProbe": probe})
 
 
-def test_a_ready_pod_is_watched_until_its_delayed_liveness_probe_has_run(monkeypatch):
-    seconds, (line,) = extend(monkeypatch, delay_liveness(120))
+@pytest.mark.parametrize("failures", [3, 30])
+def test_a_ready_pod_is_watched_until_its_delayed_liveness_probe_has_run(monkeypatch, failures):
+    """After 30 failures, the kill would come beyond the limit of the watch."""
+    seconds, (line,) = extend(monkeypatch, delay_liveness(120, failures))
     assert 130 < END_S + seconds - WATCHED["ready-1"].started_s < 140
     assert "the liveness probe of container app may not have run yet; waiting" in line
 

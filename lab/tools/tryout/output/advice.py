@@ -184,7 +184,7 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
     if _list_thrashing(answer.watch, answer.name):
         yield "Add --find-limit to test higher limits."
     elif answer.watch.find_growth(answer.name):
-        yield "Use a longer --duration, or --find-limit."
+        yield "Add --find-limit to test whether it levels off."
 
 
 def _iter_oom_advice(answer: Answer, kill: Indication) -> Iterator[str]:

@@ -108,7 +108,7 @@ def test_a_limit_that_was_not_tested_is_not_recommended(show):
     ("number", "ending"),
     [
         (1, "Add --find-limit to test higher limits."),
-        (2, "Use a longer --duration, or --find-limit."),
+        (2, "Add --find-limit to test whether it levels off."),
         (3, "Pod api: ready."),
     ],
 )
