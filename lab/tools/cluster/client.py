@@ -77,7 +77,6 @@ class ClusterReader:
         self.flags += flags
         self._require_cluster()
         self._namespace = namespace
-        self._nodes: dict[str, NodeInfo] = {}
         self._owners: dict[str, _Owner] = {}
 
     def get_version(self) -> str:
@@ -106,12 +105,10 @@ class ClusterReader:
 
     def get_node(self, name: str) -> NodeInfo:
         """Return a node's size and version, or raise KubectlError."""
-        if name not in self._nodes:
-            node = _parse_node(name, self._get(f"api/v1/nodes/{name}"))
-            if node is None:
-                raise KubectlError(f"node {name} does not report its capacity and version")
-            self._nodes[name] = node
-        return self._nodes[name]
+        node = _parse_node(name, self._get(f"api/v1/nodes/{name}"))
+        if node is None:
+            raise KubectlError(f"node {name} does not report its capacity and version")
+        return node
 
     def list_system_ooms(self, node: str) -> list[str]:
         """Return the times of a node's SystemOOM events, or raise KubectlError. Events expire, by default in 1 hour."""

@@ -78,6 +78,11 @@ def format_quantity(name: str, quantity: Fraction) -> str:
     return str(quantity)
 
 
+def format_memory(size: int) -> str:
+    """Format a size in bytes as a quantity."""
+    return format_quantity("memory", Fraction(size))
+
+
 def format_resource(name: str) -> str:
     """Return the name of a resource for use in a sentence."""
     return "CPU" if name == "cpu" else name

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
+from lab.manifest.workloads import Object
 from lab.rules.defaults import parse_resource_list, require_mapping
 from lab.tools.rules.notation import get_name
-
-Object = Mapping[str, Any]
 
 
 def find_runtime_class(spec: Object, runtime_classes: Sequence[Object]) -> Object | None:

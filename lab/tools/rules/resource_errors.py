@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from lab.core.model import ParseError
+from lab.manifest.workloads import list_mappings
 from lab.rules.defaults import COMPUTE, HUGE_PAGES, PodResources, Requirements, aggregate, is_pod_level_resource
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_quantity
@@ -48,21 +49,16 @@ def _check_restart_policies(spec: Mapping[str, Any], minor: int) -> Iterator[str
 
 
 def _check_claims(spec: Mapping[str, Any]) -> Iterator[str]:
+    declared = [claim.get("name") for claim in list_mappings(spec, "resourceClaims")]
     for resources in iter_written(spec):
-        for claim in _list_names(resources.get("claims")):
-            if claim not in _list_names(spec.get("resourceClaims")):
-                yield f"claim `{claim}` is not in `resourceClaims`"
+        for claim in list_mappings(resources, "claims"):
+            if claim.get("name") not in declared:
+                yield f"claim `{claim.get('name')}` is not in `resourceClaims`"
 
 
 def is_windows(spec: Mapping[str, Any]) -> bool:
     """Return whether this is a Windows pod, which may not have pod-level resources."""
     return bool(spec.get("os") == {"name": "windows"})
-
-
-def _list_names(entries: Any) -> list[Any]:
-    if not isinstance(entries, list):
-        return []
-    return [entry.get("name") for entry in entries if isinstance(entry, dict)]
 
 
 def _check_requirements(resources: Requirements, notation: Notation) -> Iterator[str]:

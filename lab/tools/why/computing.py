@@ -37,7 +37,7 @@ from lab.tools.inputs.quantities import (
 )
 from lab.tools.inputs.scope import cite
 from lab.tools.rules.limit_ranges import read_constraints
-from lab.tools.rules.notation import Notation, format_quantity, get_name
+from lab.tools.rules.notation import Notation, format_memory, get_name
 from lab.tools.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.tools.rules.resource_errors import find_resource_errors, find_version_errors
 from lab.tools.rules.versions import LAST_CHECKED
@@ -207,11 +207,6 @@ def _clear_values(tree: PodTree) -> PodTree:
     """Return the tree with None as the value of every file."""
     branches = [replace(branch, files=dict.fromkeys(branch.files)) for branch in tree.branches]
     return replace(tree, files=dict.fromkeys(tree.files), branches=tuple(branches))
-
-
-def format_memory(size: int) -> str:
-    """Format a size in bytes as a quantity."""
-    return format_quantity("memory", Fraction(size))
 
 
 def explain_versions(

@@ -9,7 +9,7 @@ from lab.core.formatting import count
 from lab.core.model import ParseError
 from lab.manifest.workloads import Object, list_mappings
 from lab.rules.statuses import LOST, OOM_KILLED, REMOVED
-from lab.tools.why.computing import format_memory
+from lab.tools.rules.notation import format_memory
 from lab.tools.why.evictions import explain_eviction
 from lab.tools.why.incidents import Incident, IncidentKind
 from lab.tools.why.inventory import Explainer, PodRecord

@@ -91,13 +91,8 @@ def format_versions(minors: Sequence[int]) -> str:
     return ", ".join(f"1.{minor}" for minor in minors)
 
 
-def remove_advice(result: Explanation) -> Explanation:
-    """Return the explanation without the changes that raise the class."""
-    return replace(result, answers=[drop_advice(answer) for answer in result.answers])
-
-
 def drop_advice(answer: VersionAnswer) -> VersionAnswer:
-    """Return one answer without the changes that raise the class."""
+    """Return the answer without the changes that raise the class."""
     reason = replace(answer.reason, changes=(), budget=None)
     return replace(answer, reason=reason)
 

@@ -18,7 +18,7 @@ from lab.rules.pods import (
     compute_pod_limits,
     compute_pod_request,
 )
-from lab.tools.rules.notation import format_quantity
+from lab.tools.rules.notation import format_memory, format_quantity
 
 WEIGHTS = {
     LINEAR.name: "1 + (shares - 2) x 9999 / 262142",
@@ -95,7 +95,7 @@ def format_legend(node: NodeRules) -> str:
 
 def _format_limit(name: str, limit: Fraction) -> str:
     if name != "cpu":
-        return _format_bytes(math.ceil(limit))
+        return format_memory(math.ceil(limit))
     text = format_quantity(name, limit)
     if limit * 1000 % QUOTA_STEP_MILLI != 0:
         text += f", rounded up to a multiple of {QUOTA_STEP_MILLI}m for systemd"
@@ -117,13 +117,9 @@ def _explain_oom_score_adj(
     if qos == BEST_EFFORT:
         return f"{qos}: always 1000"
     request, share = compute_oom_request(pod, container, sidecar=sidecar)
-    text = f"1000 - 1000 x {_format_bytes(request + share)} / {_format_bytes(node.memory_bytes)}, clamped to 3..999"
+    text = f"1000 - 1000 x {format_memory(request + share)} / {format_memory(node.memory_bytes)}, clamped to 3..999"
     if sidecar and request > container.requests.get("memory", 0):
         text += "; a sidecar uses at least the smallest container request"
     if share:
-        text += f"; includes {_format_bytes(share)} of the pod-level request"
+        text += f"; includes {format_memory(share)} of the pod-level request"
     return text
-
-
-def _format_bytes(size: int) -> str:
-    return format_quantity("memory", Fraction(size))

@@ -13,7 +13,7 @@ from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_co
 from lab.rules.validation import find_validation_errors
 from lab.tools.common.fragments import explain_partial
 from lab.tools.why.computing import FINISHED, explain_workload
-from lab.tools.why.explanation import Explanation, remove_advice
+from lab.tools.why.explanation import Explanation, drop_advice
 from lab.tools.why.incidents import Incident, read_incidents
 from lab.tools.why.running import STATUSES, read_resize_state
 from lab.tools.why.volumes import list_sized_volumes
@@ -99,7 +99,7 @@ class Explainer(NamedTuple):
         minors = record.minors or self.minors
         result = explain_workload(workload, minors, self.node_memory, brief=brief)
         if record.withholds_advice:
-            result = remove_advice(result)
+            result = replace(result, answers=[drop_advice(answer) for answer in result.answers])
         if errors and result.answers:
             answer = replace(result.answers[0], minors=tuple(minors), refused=tuple(errors))
             result = replace(result, answers=[answer])

@@ -103,9 +103,7 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     node = pod["spec"].get("nodeName")
     if node:
         report.node = _fetch(report, "the node's size and version", "get nodes", lambda: reader.get_node(node))
-    incidents = read_incidents(pod, pod["status"])
-    has_oom_kill = any(incident.kind is IncidentKind.OOM_KILL for incident in incidents)
-    if node and (has_oom_kill or pod["status"].get("phase") == "Running"):
+    if node and (report.last_oom_kill or pod["status"].get("phase") == "Running"):
         report.system_ooms = _fetch(
             report,
             "whether the node ran out of memory",
@@ -119,6 +117,7 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
         report.missing.append(MissingPart(KUBELET_PARTS, "the pod has terminated"))
         return report
 
+    incidents = read_incidents(pod, pod["status"])
     if pod["status"].get("phase") == "Pending" and all(item.kind is IncidentKind.NOT_READY for item in incidents):
         report.start_failure = _fetch(
             report, "why the pod does not start", "list events", lambda: _find_start_failure(pod, reader)

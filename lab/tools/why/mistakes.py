@@ -8,6 +8,7 @@ from fractions import Fraction
 from typing import Any
 
 from lab.core.formatting import MIB
+from lab.manifest.workloads import get_mapping
 from lab.rules.defaults import PodLevelDefaults, PodResources, apply_defaults
 from lab.tools.rules.notation import Notation, get_name, is_in_bytes, iter_titled, iter_written
 
@@ -70,10 +71,7 @@ def _iter_blank_names(spec: Mapping[str, Any]) -> Iterator[str]:
         if not isinstance(resources, dict):
             continue
         for kind in ("requests", "limits"):
-            quantities = resources.get(kind)
-            if not isinstance(quantities, dict):
-                continue
-            for name, value in quantities.items():
+            for name, value in get_mapping(resources, kind).items():
                 if value is None:
                     yield f"{kind}.{name}"
 

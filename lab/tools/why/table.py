@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import compress
+from itertools import accumulate, compress
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -123,12 +123,8 @@ def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: 
     while count > required and _measure_line(usual[:count]) > width:
         count -= 1
     widths = longest if _measure_line(longest[:count]) <= width else usual
-    starts = []
-    start = 0
-    for column_width in widths[:count]:
-        starts.append(start)
-        start += column_width + _GAP
-    return starts
+    steps = [column_width + _GAP for column_width in widths[: count - 1]]
+    return list(accumulate(steps, initial=0))
 
 
 def _measure_line(widths: Sequence[int]) -> int:

@@ -20,8 +20,8 @@ from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.terminal import console
 from lab.tools.common.fragments import explain_partial
 from lab.tools.inputs.scope import cite
+from lab.tools.rules.notation import format_memory
 from lab.tools.why.advice import ResourceChange, describe_limits
-from lab.tools.why.computing import format_memory
 from lab.tools.why.diagnosis import Diagnosis
 from lab.tools.why.explanation import Explanation, VersionAnswer, format_versions
 from lab.tools.why.incidents import SERIOUS
@@ -213,12 +213,8 @@ def _format_scalar(quantity: object) -> str:
 
 
 def _join_formulas(answers: Sequence[VersionAnswer], key: Key) -> str:
-    texts = []
-    for answer in answers:
-        text = printable(answer.formulas.get(key, ""))
-        if text and text not in texts:
-            texts.append(text)
-    return "\n".join(texts)
+    texts = dict.fromkeys(printable(answer.formulas.get(key, "")) for answer in answers)
+    return "\n".join(text for text in texts if text)
 
 
 def show_tree(

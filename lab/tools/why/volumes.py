@@ -14,6 +14,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from lab.core.model import ParseError
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.cgroups import BURSTABLE
 from lab.rules.defaults import PodResources, aggregate, parse_resource_list
 from lab.rules.expected import iter_containers
@@ -31,12 +32,8 @@ class _Bound(NamedTuple):
 
 def list_sized_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return the emptyDir volumes that have a ``sizeLimit``."""
-    sized = []
-    for volume in _list_mappings(spec, "volumes"):
-        source = volume.get("emptyDir")
-        if isinstance(source, dict) and source.get("sizeLimit") is not None:
-            sized.append(volume)
-    return sized
+    volumes = list_mappings(spec, "volumes")
+    return [volume for volume in volumes if get_mapping(volume, "emptyDir").get("sizeLimit") is not None]
 
 
 def find_oversized_volumes(spec: Mapping[str, Any], pod: PodResources, notation: Notation, minor: int) -> Iterator[str]:
@@ -97,16 +94,9 @@ def _describe_memory_bound(
 def _list_writers(spec: Mapping[str, Any], volume: str) -> list[str]:
     """Return the names of the containers that can write to a volume."""
     writers = []
-    for container in (*_list_mappings(spec, "initContainers"), *_list_mappings(spec, "containers")):
-        mounts = _list_mappings(container, "volumeMounts")
+    for container in (*list_mappings(spec, "initContainers"), *list_mappings(spec, "containers")):
+        mounts = list_mappings(container, "volumeMounts")
         writable = [mount for mount in mounts if not mount.get("readOnly")]
         if any(str(mount.get("name")) == volume for mount in writable):
             writers.append(str(container.get("name")))
     return writers
-
-
-def _list_mappings(owner: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:
-    entries = owner.get(key)
-    if not isinstance(entries, list):
-        return []
-    return [entry for entry in entries if isinstance(entry, dict)]
