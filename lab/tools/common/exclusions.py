@@ -30,13 +30,6 @@ class Exclusions:
 
     def exclude(self, path: str, *, is_directory: bool = False) -> bool:
         """Return whether a path is excluded, and if so record it."""
-        is_excluded = self.matches(path, is_directory=is_directory)
-        if is_excluded:
-            self.paths[os.path.normpath(path)] = None
-        return is_excluded
-
-    def matches(self, path: str, *, is_directory: bool = False) -> bool:
-        """Return whether a path is excluded."""
         if not self._patterns or path == "-":
             return False
         absolute = Path(os.path.abspath(path))
@@ -49,6 +42,8 @@ class Exclusions:
                 results.append((result.index, bool(result.include)))
         # As in gitignore, the last pattern that matches decides.
         _, is_excluded = max(results, default=(0, False))
+        if is_excluded:
+            self.paths[os.path.normpath(path)] = None
         return is_excluded
 
     def list_unused(self) -> list[str]:

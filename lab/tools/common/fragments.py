@@ -98,11 +98,7 @@ def is_patch(workload: Workload) -> bool:
     if is_operation_value:
         return True
     # Nothing refers to the patch files of kubeadm and `kubectl patch`.
-    return _lacks_image(workload) and _is_patch_file(workload.item.file)
-
-
-def _is_patch_file(file: str) -> bool:
-    return _PATCH_FILE.search(Path(file).as_posix()) is not None
+    return _lacks_image(workload) and bool(_PATCH_FILE.search(Path(workload.item.file).as_posix()))
 
 
 def _lacks_image(workload: Workload) -> bool:

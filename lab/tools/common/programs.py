@@ -84,27 +84,20 @@ def _blame_old_helm(commands: Sequence[Sequence[str]], results: list[ToolResult]
 
 @contextmanager
 def _isolate() -> Iterator[dict[str, str]]:
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBERNETES_"))}
     with tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
-        yield _make_environment(Path(folder))
-
-
-def _make_environment(folder: Path) -> dict[str, str]:
-    kubeconfig = folder / "kubeconfig"
-    kubeconfig.touch(0o600)
-    kubeconfig.write_text(_NO_CLUSTER, encoding="utf-8")
-    inherited = {}
-    for name, value in os.environ.items():
-        if not name.startswith(("HELM_", "KUBERNETES_")):
-            inherited[name] = value
-    return {
-        **inherited,
-        "KUBECONFIG": str(kubeconfig),
-        "HELM_PLUGINS": str(folder / "no-plugins"),
-        # A kuberc file can add flags such as --enable-helm.
-        "KUBERC": "off",
-        # Kustomize versions differ in what they take for a Git repository.
-        "GIT_ALLOW_PROTOCOL": "none",
-    }
+        kubeconfig = Path(folder, "kubeconfig")
+        kubeconfig.touch(0o600)
+        kubeconfig.write_text(_NO_CLUSTER, encoding="utf-8")
+        yield {
+            **inherited,
+            "KUBECONFIG": str(kubeconfig),
+            "HELM_PLUGINS": os.path.join(folder, "no-plugins"),
+            # A kuberc file can add flags such as --enable-helm.
+            "KUBERC": "off",
+            # Kustomize versions differ in what they take for a Git repository.
+            "GIT_ALLOW_PROTOCOL": "none",
+        }
 
 
 class _Runner:

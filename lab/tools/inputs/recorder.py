@@ -119,13 +119,9 @@ class Recorder:
 
     def add_object(self, item: Item, reason: UnevaluatedReason) -> None:
         """Record an object that may create, change or reject pods."""
-        namespace = get_namespace(item.value)
-        if not self._scopes.is_selected(item.file, namespace):
-            return
-        command = self._format_dry_run() if reason is UnevaluatedReason.ADMISSION else self._live
-        title = _format_title(item)
-        subject = _read_subject(item.value)
-        self.add(Unevaluated(reason, command, item.file, item.first_line, title, namespace, subject=subject))
+        if self._scopes.is_selected(item.file, get_namespace(item.value)):
+            command = self._format_dry_run() if reason is UnevaluatedReason.ADMISSION else self._live
+            self.add(_describe_object(item, reason, command))
 
     def _format_dry_run(self) -> str:
         arguments = [format_argument(path) for path in self._paths]
@@ -152,10 +148,8 @@ class Recorder:
         else:
             source = _quote(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
-        title = f"{_format_title(item)}: {message}"
-        namespace = get_namespace(item.value)
-        subject = _read_subject(item.value)
-        self.add(Unevaluated(UnevaluatedReason.FIELD, command, item.file, line, title, namespace, subject=subject))
+        entry = _describe_object(item, UnevaluatedReason.FIELD, command)
+        self.add(replace(entry, line=line, title=f"{entry.title}: {message}"))
 
     def add_release(self, item: Item) -> None:
         """Record a Helm release that a controller installs."""
@@ -170,22 +164,11 @@ class Recorder:
         self.entries = {updated.get(entry, entry): None for entry in self.entries}
 
     def _describe_release(self, item: Item) -> Unevaluated:
-        namespace = get_namespace(item.value)
         inclusions = self._kustomizations.find_inclusions(item.file)
         deployed_to = self.flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
         query = releases.format_query(item.value, deployed_to)
         command = self._pipe(query) if query else self._live
-        title = _format_title(item)
-        return Unevaluated(
-            UnevaluatedReason.RELEASE,
-            command,
-            item.file,
-            item.first_line,
-            title,
-            namespace,
-            for_all=self._live,
-            subject=_read_subject(item.value),
-        )
+        return replace(_describe_object(item, UnevaluatedReason.RELEASE, command), for_all=self._live)
 
     def format_rendering(self, chart: str, *flags: str) -> str:
         """Return the pipeline that renders a chart and evaluates the output."""
@@ -204,6 +187,12 @@ def _quote(path: str) -> str:
 
 def _format_helm(chart: str, *flags: str) -> str:
     return shlex.join(["helm", "template", *flags, format_argument(chart)])
+
+
+def _describe_object(item: Item, reason: UnevaluatedReason, command: str) -> Unevaluated:
+    namespace = get_namespace(item.value)
+    subject = _read_subject(item.value)
+    return Unevaluated(reason, command, item.file, item.first_line, _format_title(item), namespace, subject=subject)
 
 
 def _read_subject(obj: Object) -> Title:

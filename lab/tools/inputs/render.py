@@ -90,8 +90,7 @@ class Rendering:
         self._by_root = {unit.root: unit for unit in self.units if not unit.is_chart}
         self._by_output: dict[str, Unit] = {}
         for unit in self.units:
-            for file in unit.outputs:
-                self._by_output[file] = unit
+            self._by_output |= dict.fromkeys(unit.outputs, unit)
         rendered = [unit for unit in self.units if unit.outputs]
         self._charts = {os.path.abspath(unit.root): unit for unit in rendered if unit.is_chart}
         self._output_files = set(map(identify_file, self._by_output))
@@ -175,13 +174,10 @@ class Rendering:
 
     def restrict(self, file: str, placement: Placement) -> Placement:
         """Remove the objects that share the namespace of a file's pods but are not deployed with them."""
-        removed = [obj for obj in placement.context if self._is_separate(obj, file)]
-        if not removed:
-            return placement
-        context = [obj for obj in placement.context if not self._is_separate(obj, file)]
-        removed_ids = set(map(id, removed))
+        removed_ids = {id(obj) for obj in placement.context if self._is_separate(obj, file)}
+        context = tuple(obj for obj in placement.context if id(obj) not in removed_ids)
         warnings = tuple(warning for warning in placement.warnings if warning.object_id not in removed_ids)
-        return placement._replace(context=tuple(context), warnings=warnings)
+        return placement._replace(context=context, warnings=warnings)
 
     def _is_separate(self, obj: Located, file: str) -> bool:
         own_roots = self._list_roots(file)

@@ -320,8 +320,6 @@ class Scopes:
     def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[ScopeWarning]:
         """Return one warning for all candidates that do not reach a pod."""
         groups = self.find_candidates(file, namespace)
-        if not groups:
-            return []
         reached = set(map(id, context))
         total = 0
         for group in groups:

@@ -9,6 +9,7 @@ from lab.tools.scan.producers import POD_KEYS, RUNNER, Producer, sends_empty_blo
 ROLLOUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """Owners that replace their pods when their template changes, and on ``kubectl rollout restart``."""
 
+REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 RECREATE = "recreate the pods: they keep the class that they were created with"
 RUNNER_UPGRADE = "upgrade GitLab Runner to 19.5.0 or later (Helm chart 0.94.0)"
 RUNNER_PATCH = "or add what `lab cure --for runner` prints to the runner's configuration"
@@ -79,7 +80,7 @@ def _list_manifest_fixes(facts: Facts) -> list[str]:
         # With requests alone, 1.37 defaults the limits and the classes would still differ.
         fixes = ["set both requests and limits for cpu and memory in `resources` next to `containers`"]
     elif facts.reason == EMPTY_BLOCK:
-        fixes = ["remove the empty `resources` next to `containers`"]
+        fixes = [REMOVE_BLOCK]
         if facts.right != GUARANTEED:
             # Pod-level values would cost a Guaranteed pod its exclusive CPUs.
             fixes.append("or set real requests and limits for cpu and memory in it, which then hold for the whole pod")

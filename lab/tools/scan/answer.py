@@ -58,12 +58,7 @@ class Cause:
         if self.diagnoses[0].file != "cluster":
             return self.name
         runners = [entry for entry in self.diagnoses if entry.reason == RUNNER_CONFIG]
-        titles = list(dict.fromkeys(map(format_subject, runners)))
-        if not titles:
-            return self.name
-        if len(titles) == 1:
-            return titles[0]
-        return f"{titles[0]} and {len(titles) - 1} more"
+        return _name_first(runners) if runners else self.name
 
     @property
     def should_be(self) -> str:
@@ -104,9 +99,7 @@ class Cause:
         for diagnosis in self.diagnoses:
             value = getattr(diagnosis, name)
             texts = [value] if isinstance(value, str) else value
-            for text in texts:
-                if text:
-                    counts[text] += 1
+            counts.update(filter(None, texts))
         return [text for text, _ in counts.most_common()]
 
     def as_json(self) -> JSON:
@@ -389,7 +382,12 @@ def _name_rendered(diagnoses: Sequence[ScanDiagnosis]) -> str:
     """Name the objects of one line. Overlays may give it different names and namespaces."""
     if len(set(map(format_subject, diagnoses))) == 1:
         return format_subject(diagnoses[0])
-    first, *others = dict.fromkeys(format_subject(replace(entry, namespace=None)) for entry in diagnoses)
+    return _name_first([replace(entry, namespace=None) for entry in diagnoses])
+
+
+def _name_first(diagnoses: Sequence[ScanDiagnosis]) -> str:
+    """Name the first object, and count the others."""
+    first, *others = dict.fromkeys(map(format_subject, diagnoses))
     return f"{first} and {len(others)} more" if others else first
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -73,17 +72,13 @@ class Trials:
 
 def qualify(diagnosis: ScanDiagnosis, trial: LimitRangeTrial) -> ScanDiagnosis:
     """Make a diagnosis conditional on the LimitRanges that it was computed with."""
-    condition = f"affected if deployed with {_format_names(trial.limit_ranges)}"
+    condition = f"affected if deployed with {' and '.join(map(cite, trial.limit_ranges))}"
     note = printable(f"pass {format_flag(trial.namespace)} to decide: {condition}")
     if diagnosis.after_upgrade:
         return replace(diagnosis, depends=True, note=note)
     if diagnosis.affected is None:
         note = f"{note}; even then: {diagnosis.note}"
     return replace(diagnosis, affected=None, note=note)
-
-
-def _format_names(limit_ranges: Sequence[Located]) -> str:
-    return " and ".join(map(cite, limit_ranges))
 
 
 def _has_wrong_class(workload: Workload) -> bool:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
-from lab.manifest.workloads import Workload, get_mapping
+from lab.manifest.workloads import Workload, get_group, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import apply_defaults, select_defaulting
 from lab.rules.qos import Behaviour, select_behaviour
@@ -316,6 +316,4 @@ def _is_built_in(workload: Workload) -> bool:
     item = workload.item
     if workload.owner is not item.value or item.parent is not None:
         return False
-    api_version = str(workload.owner.get("apiVersion", "v1"))
-    group, _, _ = api_version.rpartition("/")
-    return group in ("", "apps", "batch", "extensions")
+    return get_group(workload.owner) in ("", "apps", "batch", "extensions")

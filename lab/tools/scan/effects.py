@@ -16,6 +16,7 @@ from typing import Any
 
 from lab.core.formatting import format_mib
 from lab.core.model import LabError
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, CPU_MAX, GUARANTEED, MEMORY_MAX, WEIGHT, Files
 from lab.rules.defaults import PodResources, Requirements, apply_defaults, parse_resource_list
 from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, compute_pod_cgroup
@@ -115,7 +116,7 @@ def read_priority(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool
         critical=critical,
         node_critical=critical and name == NODE_CRITICAL,
         preempted_by=_describe_preemptors(priority, critical=critical),
-        tolerates_pressure=daemon or _tolerates_pressure(spec),
+        tolerates_pressure=daemon or any(map(_tolerates_pressure, list_mappings(spec, "tolerations"))),
     )
 
 
@@ -127,11 +128,6 @@ def _describe_preemptors(priority: int | None, *, critical: bool) -> str:
     if priority < NODE_CRITICAL_PRIORITY:
         return f"a {NODE_CRITICAL} pod"
     return ""
-
-
-def _tolerates_pressure(spec: Mapping[str, Any]) -> bool:
-    tolerations = spec.get("tolerations")
-    return isinstance(tolerations, list) and any(map(_tolerates, tolerations))
 
 
 def _has_whole_cpus(pod: PodResources) -> bool:
@@ -179,12 +175,9 @@ def _compare_limits(actual: Files, correct: Files) -> tuple[list[str], list[str]
 
 def _describe_volumes(spec: Mapping[str, Any], actual: Files, correct: Files) -> Iterator[str]:
     """Follow ``calculateEmptyDirMemorySize`` (``pkg/volume/emptydir``), which uses the limit of the pod's cgroup."""
-    volumes = spec.get("volumes")
-    if not isinstance(volumes, list):
-        return
-    for volume in volumes:
-        source = volume.get("emptyDir") if isinstance(volume, Mapping) else None
-        if not isinstance(source, Mapping) or source.get("medium") != "Memory":
+    for volume in list_mappings(spec, "volumes"):
+        source = get_mapping(volume, "emptyDir")
+        if source.get("medium") != "Memory":
             continue
         try:
             size_limit = parse_memory_bytes(source.get("sizeLimit") or 0)
@@ -229,10 +222,8 @@ def _may_swap(container: Requirements) -> bool:
     return request != 0 and request != container.limits.get("memory", _ZERO)
 
 
-def _tolerates(toleration: Any) -> bool:
+def _tolerates_pressure(toleration: Mapping[str, Any]) -> bool:
     """Apply ``ToleratesTaint`` to the memory pressure taint, which has no value and the effect NoSchedule."""
-    if not isinstance(toleration, Mapping):
-        return False
     effect = toleration.get("effect") or "NoSchedule"
     key = toleration.get("key") or _MEMORY_PRESSURE
     if effect != "NoSchedule" or key != _MEMORY_PRESSURE:

@@ -15,7 +15,7 @@ from lab.manifest.read import SourceText
 from lab.tools.helm.actions import ACTION, ELSE, INDENT, get_keyword, is_silent, join_actions, update_controls
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.coverage import ChartTemplates
-from lab.tools.scan.advice import TEMPLATE_NON_FIXES
+from lab.tools.scan.advice import REMOVE_BLOCK, TEMPLATE_NON_FIXES
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, SourceLine
 from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
 from lab.tools.scan.facts import EMPTY_BLOCK
@@ -37,7 +37,6 @@ _DEFINITION = re.compile(r'define ("[^"]+")[^}]*\}\}(.*?)(?=\bdefine "|\Z)', re.
 _STARTS_WITH_BLOCK = re.compile(r"(?:\s|\{\{[^}]*\}\})*resources:")
 _TRIMMED_INDENT = re.compile(r"(-\}\}(?:\s*\n)?) +")
 _JINJA_CONTROL = re.compile(r"\{%[-+]? *(if|elif|else|for|set|end\w+)\b[^%\n]*%\}")
-REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
 class Block(NamedTuple):

@@ -7,6 +7,7 @@ from dataclasses import replace
 from lab.core.texts import printable
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.inputs.walk import Walker
+from lab.tools.scan.advice import REMOVE_BLOCK
 from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster
 from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
 from lab.tools.scan.facts import EMPTY_BLOCK
@@ -24,8 +25,6 @@ def lacks_only_requests(diagnosis: ScanDiagnosis) -> bool:
 
 def mark_possible(diagnosis: ScanDiagnosis, note: str, minor: int | None) -> ScanDiagnosis:
     """Make such a pod a possible finding."""
-    from lab.tools.scan.templates import REMOVE_BLOCK
-
     possible = replace(
         diagnosis, affected=None, classes={}, note=note, effects=BEST_EFFORT_EFFECTS, fixes=(REMOVE_BLOCK,)
     )

@@ -41,8 +41,7 @@ class RunnerContext:
         place = (workload.item.file, namespace)
         labels = get_mapping(workload.metadata, "labels")
         if JOB_LABEL not in labels:
-            for container in find_runner_containers(workload.spec):
-                self._containers[place].append(container)
+            self._containers[place] += find_runner_containers(workload.spec)
         elif workload.is_stored:
             job = _Job(
                 runner=str(labels.get("manager.runner.gitlab.com/name")),

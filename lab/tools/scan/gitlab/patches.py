@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from lab.core.texts import printable
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.manifest.yaml_values import load_limited
 from lab.tools.scan.cure import PATCH_FLAG
 
@@ -102,8 +102,7 @@ def _read_patch(table: Mapping[str, Any], number: int) -> PodSpecPatch:
     if table.get("patch_type") == "merge" or "$patch" in text:
         return PodSpecPatch(title, block, any(key in patch for key in _LISTS))
     for key in _LISTS:
-        containers = [entry for entry in as_list(patch.get(key)) if isinstance(entry, dict)]
-        block[key] = {str(container.get("name")): container for container in containers}
+        block[key] = {str(container.get("name")): container for container in list_mappings(patch, key)}
     return PodSpecPatch(title, block)
 
 

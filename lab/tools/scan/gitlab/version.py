@@ -10,8 +10,8 @@ from typing import Any
 import yaml
 
 from lab.core.texts import UnreadableText, read_text
+from lab.manifest.workloads import list_mappings
 from lab.manifest.yaml_values import load_limited
-from lab.tools.scan.gitlab.patches import as_list
 
 _IMAGE = re.compile(r"gitlab-runner:(?:[^\s\"']*?v)?(\d+\.\d+\.\d+)", re.ASCII)
 """Without a `v`, a version must start the tag: in `alpine3.21.0` it is not the runner's."""
@@ -25,20 +25,17 @@ def infer_versions(objects: Sequence[Any]) -> tuple[str, ...]:
     return tuple(sorted(versions))
 
 
-def find_runner_containers(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    """Yield the containers that run GitLab Runner."""
-    for container in as_list(spec.get("containers")):
-        if isinstance(container, dict) and "gitlab-runner:" in str(container.get("image")):
-            yield container
+def find_runner_containers(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the containers that run GitLab Runner."""
+    containers = list_mappings(spec, "containers")
+    return [container for container in containers if "gitlab-runner:" in str(container.get("image"))]
 
 
 def find_job_version(spec: Mapping[str, Any]) -> str:
     """Return the version of the runner that created a job pod, or an empty string."""
-    for container in as_list(spec.get("containers")):
-        if not isinstance(container, dict):
-            continue
-        for variable in as_list(container.get("env")):
-            if isinstance(variable, dict) and variable.get("name") == "CI_RUNNER_VERSION":
+    for container in list_mappings(spec, "containers"):
+        for variable in list_mappings(container, "env"):
+            if variable.get("name") == "CI_RUNNER_VERSION":
                 match = _VERSION.match(str(variable.get("value")))
                 return match[0] if match else ""
     return ""
