@@ -129,13 +129,9 @@ class Round:
         samples = memory.select_last_instance(self.list_samples(pod, container))
         if not samples:
             return None
-        at_start = replace(samples[0], time_s=samples[0].time_s - self.interval_s, reread_mib=0.0, stall_s=0.0)
+        start_s = samples[0].time_s - _choose_interval(self.duration_s)
+        at_start = replace(samples[0], time_s=start_s, reread_mib=0.0, stall_s=0.0)
         return memory.find_thrashing([at_start, *samples])
-
-    @property
-    def interval_s(self) -> float:
-        """The time between two samples."""
-        return _choose_interval(self.duration_s)
 
     def list_undersampled(self, pod: str) -> list[str]:
         """Return the running containers with too few samples to tell whether their memory is rising."""

@@ -16,7 +16,7 @@ from lab.tools.rules.limit_ranges import describe_constraint, find_violations, r
 from lab.tools.rules.notation import Notation
 from lab.tools.tryout.limits.choice import NO_LIMIT
 from lab.tools.tryout.limits.resources import Limits, apply_changes, list_changes
-from lab.tools.tryout.limits.trials import Target, read_limit_mib
+from lab.tools.tryout.limits.trials import Target, read_limit_mib, read_mib
 from lab.tools.tryout.rounds import POD_LEVEL, Round
 
 
@@ -79,8 +79,7 @@ class Room:
         """Return the size above which a limit is valid."""
         if limits[target] != NO_LIMIT:
             return math.floor(limits[target])
-        resources = self.first.get_resources(target.pod, target.container)
-        return math.ceil(parse_memory_bytes(resources.get("requests", {}).get("memory", "0")) / MIB)
+        return math.ceil(read_mib(self.first, target, "requests") or 0)
 
     def _find_obstacle(self, limits: Limits, pod: str) -> Obstacle | None:
         if obstacle := find_violation(self.bounds, self.first, limits, pod):

@@ -8,7 +8,7 @@ from dataclasses import asdict, replace
 
 from msgspec import structs
 
-from lab.core.formatting import MIB
+from lab.core.formatting import MIB, group_pairs
 from lab.core.model import JSON, CommandError
 from lab.experiment import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_STATS
@@ -162,10 +162,7 @@ def _change_pods(experiment: Experiment, search: Search) -> Experiment:
 
 
 def _delete_pods(ctx: StageContext) -> None:
-    by_namespace: dict[str, list[str]] = {}
-    for name in ctx.experiment.pods:
-        namespace = ctx.experiment.cases[name].namespace
-        by_namespace.setdefault(namespace, []).append(name)
+    by_namespace = group_pairs((ctx.experiment.cases[name].namespace, name) for name in ctx.experiment.pods)
     for namespace, names in by_namespace.items():
         ctx.kubectl.request_deletion(namespace, names)
     for namespace, names in by_namespace.items():

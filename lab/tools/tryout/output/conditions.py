@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from lab.core.formatting import count, format_gib
+from lab.core.formatting import count, format_gib, group_pairs
 from lab.core.texts import printable
 from lab.experiment.substitution.table import list_applied
 from lab.kubernetes.node_facts import parse_node_facts
@@ -67,18 +67,13 @@ def describe_network(has_services: Mapping[str, bool]) -> str:
 
 
 def show_node(readings: Sequence[Reading], watched_s: float) -> None:
-    """Print where the pods ran: with ``--verbose``, or if the versions differ in their network."""
-    networks = {get_watched(run).has_services for run in readings}
-    if console.is_verbose() or len(networks) > 1:
-        console.show(_describe_node(readings, watched_s), "dim")
-
-
-def _describe_node(readings: Sequence[Reading], watched_s: float) -> str:
-    """Say for how long the pods were watched, and where."""
+    """Print for how long the pods were watched, and where: with ``--verbose``, or if the networks differ."""
+    has_services = {run.cell.version: get_watched(run).has_services for run in readings}
+    if not console.is_verbose() and len(set(has_services.values())) < 2:
+        return
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
-    network = describe_network({run.cell.version: get_watched(run).has_services for run in readings})
-    return f"Watched for up to {watched_s:.0f} s on a node with {node}, {network}."
+    console.show(f"Watched for up to {watched_s:.0f} s on a node with {node}, {describe_network(has_services)}.", "dim")
 
 
 def show_changes(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
@@ -100,9 +95,7 @@ def show_changes(titles: Mapping[str, str], readings: Sequence[Reading]) -> None
 
 def group_by_version(lines: Iterable[tuple[str, str]], total: int) -> list[str]:
     """Return every text once, with its versions unless it applies to all."""
-    by_text: dict[str, dict[str, None]] = {}
-    for version, text in lines:
-        by_text.setdefault(text, {})[version] = None
+    by_text = group_pairs((text, version) for version, text in dict.fromkeys(lines))
     texts = []
     for text, versions in by_text.items():
         prefix = "" if len(versions) == total else f"{' and '.join(versions)}: "
