@@ -8,23 +8,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.defaults import PodResources
 from lab.rules.expected import iter_containers
 
 _LIMITS = {"limits.cpu": "cpu", "limits.memory": "memory", "limits.ephemeral-storage": "ephemeral-storage"}
 
 
-def read_limit_reference(variable: Any) -> Mapping[str, Any] | None:
-    """Return the ``resourceFieldRef`` of a variable if that names a limit."""
-    source = variable.get("valueFrom") if isinstance(variable, Mapping) else None
-    reference = source.get("resourceFieldRef") if isinstance(source, Mapping) else None
-    return reference if isinstance(reference, Mapping) and str(reference.get("resource")) in _LIMITS else None
-
-
 def list_limit_variables(container: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return the variables of a container that refer to a limit."""
-    variables = container.get("env")
-    return list(filter(read_limit_reference, variables)) if isinstance(variables, list) else []
+    variables = []
+    for variable in list_mappings(container, "env"):
+        reference = get_mapping(get_mapping(variable, "valueFrom"), "resourceFieldRef")
+        if str(reference.get("resource")) in _LIMITS:
+            variables.append(variable)
+    return variables
 
 
 def find_node_sized_variables(spec: Mapping[str, Any], pod: PodResources) -> Iterator[str]:

@@ -192,7 +192,7 @@ class Timeline:
             if identity not in self._seen:
                 self._seen.add(identity)
                 new.append(self._count_new(event))
-        ordered = sorted(new, key=_rank_event)
+        ordered = sorted(new, key=rank_event)
         if is_watched:
             ordered = _restore_readiness_order(ordered, new)
         self.events += ordered
@@ -231,11 +231,6 @@ class Timeline:
     def find_terminations(self, uid: str) -> dict[str, Event]:
         """Return the last termination of every container."""
         return {event.container: event for event in self._select(uid, Kind.TERMINATED)}
-
-    def locate_shutdown(self, uid: str) -> str:
-        """Return the source of the decision to evict or of the deletion request."""
-        start = self.find_shutdown_start(uid)
-        return start.source if start else ""
 
     def find_shutdown_start(self, uid: str) -> Event | None:
         """Return the decision to evict, or the deletion request."""
@@ -366,7 +361,7 @@ def _read_limit(line: str) -> Limit | None:
     return Limit.POD if _POD_UID.search(match[1]) else Limit.NODE
 
 
-def _rank_event(event: Event) -> tuple[int, int]:
+def rank_event(event: Event) -> tuple[int, int]:
     """Order by second and then by kind. Events without a time come last."""
     second = int(event.time_s or sys.maxsize)
     return second, list(Kind).index(event.kind)

@@ -382,7 +382,7 @@ def _find_endings(
             shutdown_s=shutdown_s,
             starvation=waits.find(start_s, end_s, uid),
             program_starvation=waits.find_for_program(start_s, end_s, uid),
-            source=timeline.locate_shutdown(uid),
+            source=start.source if start else "",
             terminations=timeline.find_terminations(uid),
             oom_kills=[event for event in timeline.events if event.uid == uid and event.kind is Kind.OOM_KILL],
             logs=logs.get(uid, {}),

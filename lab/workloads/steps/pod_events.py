@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -12,7 +11,7 @@ from lab.core.partial_text import PartialList, UnknownPart
 from lab.observe.events import parse_api_events
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
-from lab.workloads.common.timeline import PROBE_KILL_S, Event, Kind, parse_time
+from lab.workloads.common.timeline import PROBE_KILL_S, Event, Kind, parse_time, rank_event
 
 NAMES = {
     Kind.STARTED: "started",
@@ -130,14 +129,9 @@ def _find_position(change: Event, events: Sequence[Event]) -> int:
     position = 0
     for number, event in enumerate(events, start=1):
         is_earlier_change = event.kind in _READINESS and event.uid == change.uid
-        if event.pod == change.pod and (is_earlier_change or _rank(event) <= _rank(change)):
+        if event.pod == change.pod and (is_earlier_change or rank_event(event) <= rank_event(change)):
             position = number
     return position
-
-
-def _rank(event: Event) -> tuple[float, int]:
-    second = event.time_s // 1 if event.time_s else math.inf
-    return second, list(Kind).index(event.kind)
 
 
 def find_step_doubts(files: Raw, *, is_watched: bool, has_gap: bool) -> Doubts:

@@ -63,18 +63,15 @@ class PodWatch:
         with self._lock:
             if not is_complete:
                 self._gaps.append("the watch did not reach the snapshot")
-            return self._flush()
+            text = json.dumps({"gaps": self._gaps, "items": self._items}, indent=1)
+            self._items = []
+            self._gaps = []
+        return text + "\n"
 
     def _has_reached(self, listed: Mapping[str, int]) -> bool:
         has_updates = all(self._newest.get(uid, 0) >= version for uid, version in listed.items())
         gone = self._last_listed.difference(listed)
         return has_updates and not any(uid in self._existing for uid in gone)
-
-    def _flush(self) -> str:
-        text = json.dumps({"gaps": self._gaps, "items": self._items}, indent=1)
-        self._items = []
-        self._gaps = []
-        return text + "\n"
 
     def _resume(self) -> bool:
         """Read until the API server ends the watch. One second is the shortest time that it accepts."""

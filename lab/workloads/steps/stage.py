@@ -136,12 +136,10 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 def _list_applied(experiment: Experiment) -> list[str]:
     """Return the cases that steps apply, each once and in order."""
-    names = []
+    names: list[str] = []
     for step in experiment.steps:
-        for name in to_tuple(step.apply):
-            if name not in names:
-                names.append(name)
-    return names
+        names += to_tuple(step.apply)
+    return list(dict.fromkeys(names))
 
 
 def select_scripts(experiment: Experiment) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from lab.core.model import UsageError, WaitTimeout
 from lab.experiment import NODE, Experiment
-from lab.kubernetes.status import Status, read_status
+from lab.kubernetes.status import ABSENT, Status, read_status
 from lab.nodes.host import Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import MARKS, parse_events, select_lines
@@ -78,29 +78,17 @@ def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tu
 
 
 def _is_in_state(status: Status, wanted: str, *, has_real_images: bool) -> bool:
+    if wanted == "gone":
+        return status.phase == ABSENT
+    if wanted == "started":
+        started = [container.started for container in status.container_statuses]
+        return bool(started) and all(started)
+    if wanted == "NotReady":
+        return status.is_ready is False
     # Only pods with their own probes can run for long without being ready.
     if wanted == "Ready":
         return bool(status.is_ready) if has_real_images else status.is_running
     return wanted in (status.phase, status.reason, *status.waiting_reasons)
-
-
-def _probe_unready(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    (name,) = args
-    status = read_status(ctx.list_pods().get(name))
-    return status.is_ready is False, f"{name} is {status.summarize()}"
-
-
-def _probe_started(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    (name,) = args
-    status = read_status(ctx.list_pods().get(name))
-    started = [container.started for container in status.container_statuses]
-    return bool(started) and all(started), f"{name} is {status.summarize()}"
-
-
-def _probe_gone(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    (name,) = args
-    pod = ctx.list_pods().get(name)
-    return pod is None, f"{name} is {read_status(pod).summarize()}"
 
 
 def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
@@ -149,9 +137,9 @@ def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 WAITS = (
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
     Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart, names_pod=True),
-    Wait(syntax="pod NAME started", pattern=r"pod (\S+) started", probe=_probe_started, names_pod=True),
-    Wait(syntax="pod NAME gone", pattern=r"pod (\S+) gone", probe=_probe_gone, names_pod=True),
-    Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) NotReady", probe=_probe_unready, names_pod=True),
+    Wait(syntax="pod NAME started", pattern=r"pod (\S+) (started)", probe=_probe_pod, names_pod=True),
+    Wait(syntax="pod NAME gone", pattern=r"pod (\S+) (gone)", probe=_probe_pod, names_pod=True),
+    Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) (NotReady)", probe=_probe_pod, names_pod=True),
     Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod, names_pod=True),
     Wait(syntax="killed NUMBER", pattern=r"killed (\d+)", probe=_probe_kills),
     Wait(syntax="evicted NUMBER", pattern=r"evicted (\d+)", probe=_probe_evictions),

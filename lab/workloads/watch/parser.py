@@ -101,17 +101,13 @@ class _Window:
         self._records = parse_records(raw[self._file], "pod-watch")
         self._api_events = parse_api_events(raw[f"events-{number}.json"])
         self._warnings = [event for event in self._api_events if event.is_warning]
-        instances = {}
-        for record in self._select("cgroup"):
-            if record.get("id"):
-                instances[record["id"]] = (record["uid"], record["container"])
+        cgroups = [record for record in self._select("cgroup") if record.get("id")]
+        instances = {record["id"]: (record["uid"], record["container"]) for record in cgroups}
         timeline = Timeline()
         self._events = timeline.add(replace(Evidence.from_window(raw, number), containers=instances))
         listed = parse_pod_list(raw[pods_file], pods_file)
         self.pods = {pod.name: pod for pod in listed if pod.is_measured}
-        self._exited = {
-            record["id"] for record in self._select("cgroup") if record.get("id") and not record.get("populated")
-        }
+        self._exited = {record["id"] for record in cgroups if not record.get("populated")}
         local_record = json.loads(raw[f"controller-{number}.json"])
         self.not_created = local_record["not_created"]
         snapshots = local_record["snapshots"]
@@ -440,10 +436,8 @@ def _waits_for_node(pod: ListedPod, status: ContainerStatus) -> bool:
 
 def _read_run(instance: Record) -> Run | None:
     started_ns: int = instance["started_ns"] or 0
-    if started_ns <= 0:
-        return None
     finished_ns: int = instance["finished_ns"] or 0
-    if finished_ns <= started_ns:
+    if not 0 < started_ns < finished_ns:
         return None
     duration_s = round((finished_ns - started_ns) / 1e9, 3)
     return Run(started_ns / 1e9, finished_ns / 1e9, duration_s)

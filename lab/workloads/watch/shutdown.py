@@ -105,8 +105,6 @@ class Shutdown:
     was_ready: bool
     unready_s: float | None
     """When it lost its readiness, if that was before its last container ended."""
-    may_complete: bool
-    """Whether its restart policy expects it to end by itself."""
     probe_errors: Sequence[str]
     starvation: Starvation | None = None
     """The evidence that the node may have delayed it."""
@@ -150,7 +148,6 @@ def parse(
             containers=stops,
             was_ready=bool(pod.status.is_ready),
             unready_s=_find_unready_s(own, origin, duration_s),
-            may_complete=watched[name].spec.get("restartPolicy") != "Always",
             probe_errors=[event.message for event in own if event.kind is Kind.PROBE_ERROR],
             starvation=waits.find(*period, pod.uid),
             program_starvation=waits.find_for_program(*period, pod.uid),

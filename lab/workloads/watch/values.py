@@ -55,10 +55,6 @@ class WatchedPodContainer:
         sources = self.watched.sources
         return {name: Sourced(value, sources[f"log {name}"]) for name, value in self.watched.log.items()}
 
-    def accept_timing(self, value: float | None) -> float | None:
-        """Return a timing, or None if the window was invalid."""
-        return None if self.pod.invalid else value
-
 
 def _include(*fields: Field[ContainerRecord], table_order: int = 0) -> Include[WatchedPodContainer]:
     record = Record([replace(field, table_order=table_order) for field in fields])
@@ -140,7 +136,7 @@ CONTAINER = Record[WatchedPodContainer](
         _include(container_values.OOM_KILLS, replace(container_values.RUN_TIME, rule=SAMPLED), table_order=2),
         Field(
             "throttled_periods",
-            lambda item: item.accept_timing(item.exact_usage.throttled_periods),
+            lambda item: None if item.pod.invalid else item.exact_usage.throttled_periods,
             _locate_usage,
             rule=SAMPLED,
             table_order=2,
