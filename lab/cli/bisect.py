@@ -11,7 +11,7 @@ import typer
 from lab.cli import provider_options
 from lab.cli.planning import describe_cost, describe_rental, make_plan
 from lab.cli.provider_options import NodeFlags
-from lab.cli.results import ResultsOption
+from lab.cli.result_options import ResultsOption
 from lab.cli.run_options import MAX_COST_HELP, Flags
 from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from lab.cli import legacy
-from lab.cli.results import FolderOption, ResultsOption, mention_quick, mention_set_aside
+from lab.cli.result_options import FolderOption, ResultsOption
+from lab.cli.results import mention_quick, mention_set_aside
 from lab.core.model import UsageError
 from lab.terminal import console
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from lab.cli.result_options import FolderArgument, FolderOption, JunitOption, ResultsOption
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
@@ -18,13 +19,6 @@ if TYPE_CHECKING:
     from lab.report.selection import Selection
     from lab.results.reading import Reading
     from lab.results.store import Store
-
-RESULTS_HELP = "Results folder (default: the experiment's)."
-JUNIT_HELP = "Also write the verdicts as JUnit XML."
-ResultsOption = Annotated[Path | None, typer.Option("--results", help=RESULTS_HELP)]
-JunitOption = Annotated[Path | None, typer.Option("--junit", metavar="FILE", help=JUNIT_HELP)]
-FolderArgument = Annotated[Path | None, typer.Argument(help="The experiment: a folder with CLAIM.md and manifests/.")]
-FolderOption = Annotated[Path | None, typer.Option("--experiment", help="Experiment folder (default: current folder).")]
 
 
 def summary(

@@ -10,7 +10,7 @@ import typer
 from lab.cli import installed, provider_options, run_options
 from lab.cli.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.provider_options import NodeFlags
-from lab.cli.results import FolderArgument
+from lab.cli.result_options import FolderArgument
 from lab.cli.run_options import Flags
 from lab.cli.setup import set_verbose
 from lab.core.model import EXIT_OK, UsageError, combine_exit_codes

@@ -15,6 +15,7 @@ import pytest
 import lab.cli.run  # imported before patching: it reads the options of all providers
 import lab.kubernetes
 from lab import stages
+from lab.cli.setup import open_releases
 from lab.core.model import Environment
 from lab.kubernetes.addons import Addons
 from lab.kubernetes.contract import Cluster
@@ -102,6 +103,7 @@ class FakeBackend:
         self.texts_by_version: dict[str, dict[str, str]] = {}
         self.node_log = folder / "made"
         self.options = NodeOptions()
+        self.releases = open_releases()
 
     def configure(self, cache, artifacts, options, progress):
         self.options = options
@@ -109,6 +111,9 @@ class FakeBackend:
 
     def require_ready(self):
         pass
+
+    def list_warnings(self):
+        return []
 
     def count_available(self):
         return None

@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import pytest
 
 from lab import stages
-from lab.cli.experiments import jobs, running
-from lab.cli.experiments.__main__ import main as check
+from lab.cli.experiments import main as check
+from lab.cli.experiments import plan_run
 from lab.cli.main import main
 from lab.core.model import (
     EXIT_FALSIFIED,
@@ -27,6 +27,7 @@ from lab.core.model import (
 )
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Value
+from lab.upgrade import jobs, running
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
@@ -145,7 +146,7 @@ def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment
 @pytest.mark.parametrize(("cores", "nodes"), [(1, 1), (2, 1), (3, 1), (4, 2), (16, 2)])
 def test_nodes_do_not_share_cores(runs, monkeypatch, cores, nodes):
     set_cores(monkeypatch, cores)
-    [job], _ = jobs.plan_jobs([NEW], None)
+    [job], _ = jobs.plan_jobs([NEW], plan_run)
 
     assert job.count_parallel() == nodes
 

@@ -21,12 +21,13 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from lab import stages
-from lab.cli.experiments.comparison import compare_claims
-from lab.cli.experiments.jobs import plan_jobs
+from lab.cli.experiments import plan_run
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.report.ci import REFERENCE_NOTE
 from lab.results.store import Store
+from lab.upgrade.claims import compare_claims
+from lab.upgrade.jobs import plan_jobs
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT
 from tests.helpers.bundled_results import ship
@@ -311,7 +312,7 @@ class Team(RuleBasedStateMachine):
         own = [attempt for attempt in shown if (attempt.engine, attempt.version) == ("none", new)]
         own = [attempt for attempt in own if attempt.inputs == wanted and not attempt.is_reference]
         with contextlib.chdir(folder):
-            (job,), _ = plan_jobs([new], None)
+            (job,), _ = plan_jobs([new], plan_run)
             (comparison,) = compare_claims(job)
             now = read_serials(comparison.now)
             before = read_serials(comparison.before)

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from lab.cli.experiments.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import KNOWN
+from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
 
 REPETITIONS = Path("build/experiments/repetitions")
 """Among an experiment's own results, a repetition would replace the attempt that it checks, and its verdicts."""

@@ -7,22 +7,22 @@ from collections.abc import Mapping, Sequence
 
 from lab.answers.differences import Impact
 from lab.answers.subjects import join_subjects
-from lab.cli.experiments import changes
-from lab.cli.experiments.changes import Change, Findings
-from lab.cli.experiments.comparison import Comparison, Measured
-from lab.cli.experiments.jobs import Job, Purpose, Skipped, name_experiment
-from lab.cli.experiments.pairs import Pair
-from lab.cli.experiments.running import locate_log
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
 from lab.report.change_rows import OTHER_NUMBERS, Row, list_rows
 from lab.results.choice import choose, explain_other_inputs
 from lab.terminal import console
+from lab.upgrade import changes
+from lab.upgrade.changes import Change, Findings
+from lab.upgrade.claims import ComparedClaim, Measured
+from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment
+from lab.upgrade.pairs import Pair
+from lab.upgrade.running import locate_log
 
 NOT_MEASURED = "not measured"
 
 
-def show_claims(comparisons: Sequence[Comparison], skipped: Sequence[Skipped]) -> None:
+def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]) -> None:
     """Print the measured claims that do not hold, with their evidence, and count the others."""
     measured = [entry for entry in comparisons if entry.now]
     failed = [entry for entry in measured if not entry.holds]
@@ -142,7 +142,7 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
     return lines
 
 
-def _format_claims(comparisons: Sequence[Comparison]) -> list[list[str]]:
+def _format_claims(comparisons: Sequence[ComparedClaim]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
         verdict = str(entry.now.verdict) if entry.now else NOT_MEASURED
@@ -150,7 +150,7 @@ def _format_claims(comparisons: Sequence[Comparison]) -> list[list[str]]:
     return rows
 
 
-def _list_remarks(entry: Comparison) -> list[str]:
+def _list_remarks(entry: ComparedClaim) -> list[str]:
     """Return what else than Kubernetes can explain a row."""
     remarks = [*entry.contrast.disturbances, *entry.contrast.warnings]
     if differences := entry.contrast.list_differences():
@@ -158,7 +158,7 @@ def _list_remarks(entry: Comparison) -> list[str]:
     return remarks
 
 
-def _list_own_warnings(entry: Comparison) -> list[str]:
+def _list_own_warnings(entry: ComparedClaim) -> list[str]:
     assert entry.now is not None
     if not entry.now.warning:
         return []
@@ -169,11 +169,11 @@ def _has_held(measured: Measured) -> bool:
     return measured.verdict is Verdict.HELD
 
 
-def _name_claim(entry: Comparison) -> str:
+def _name_claim(entry: ComparedClaim) -> str:
     return f"{name_experiment(entry.job.folder)}: {entry.claim.id}"
 
 
-def _format_earlier(entry: Comparison) -> str:
+def _format_earlier(entry: ComparedClaim) -> str:
     before = entry.before
     if before is None:
         return "no earlier release was measured"

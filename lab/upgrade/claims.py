@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 
 from lab.claims import language
 from lab.claims.language import Claim
-from lab.cli.experiments.jobs import Job
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
 from lab.results.choice import choose
@@ -17,6 +16,7 @@ from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.results.store import Attempt
+from lab.upgrade.jobs import Job
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class Measured:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Comparison:
+class ComparedClaim:
     """A claim on the version of a job, and on the earlier release. None means that there is no such attempt."""
 
     job: Job
@@ -50,7 +50,7 @@ class Comparison:
         return self.now is not None and self.now.verdict is Verdict.HELD
 
 
-def compare_claims(job: Job) -> Iterator[Comparison]:
+def compare_claims(job: Job) -> Iterator[ComparedClaim]:
     """Yield the claims that apply to the version of a job. Only the user's own attempts count for that version."""
     chosen = choose(job.lab.store.attempts(), job.lab.experiment).chosen
     readings = job.read_stages()
@@ -60,7 +60,7 @@ def compare_claims(job: Job) -> Iterator[Comparison]:
         before = _read_earlier(attempts, job, now) if now else None
         for claim in job.lab.claims.claims:
             if claim.stage == stage.name and language.applies(claim, job.cell):
-                yield Comparison(
+                yield ComparedClaim(
                     job=job,
                     claim=claim,
                     now=_look_up(claim, now),

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field, replace
 
 from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
-from lab.cli.experiments.jobs import Job, name_experiment, withholds_values
-from lab.cli.experiments.pairs import Pair
 from lab.report import diff
 from lab.report.sides import Key, build_attempt_side
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
+from lab.upgrade.jobs import Job, name_experiment, withholds_values
+from lab.upgrade.pairs import Pair
 
 MEASUREMENTS = 5
 """How often a value other than a setting must differ. A fair coin differs in the same way once in 8 pairs of two

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from lab.cli.experiments import changes
-from lab.cli.experiments.changes import Findings
-from lab.cli.experiments.jobs import Job, Purpose, Skipped, name_experiment
-from lab.cli.experiments.pairs import Pair
-from lab.cli.experiments.running import Runner
 from lab.core.formatting import count
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.terminal import console
+from lab.upgrade import changes
+from lab.upgrade.changes import Findings
+from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment
+from lab.upgrade.pairs import Pair
+from lab.upgrade.running import Runner
 
 
 class Rounds:
@@ -67,7 +67,7 @@ class Rounds:
         """Queue and return the unfinished jobs, except those whose stages another job has measured or tried."""
         queued = []
         for job in jobs:
-            tried = self._tried.setdefault((job.folder, job.cell, job.flags.results), set())
+            tried = self._tried.setdefault((job.folder, job.cell, job.results), set())
             stages = {stage.name for stage in job.plan_rest().stages}
             if stages - tried and self._prepare(job):
                 tried |= stages

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from pathlib import Path
 
 from lab.claims import language
-from lab.cli.planning import make_plan
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
-from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.results.cached import CachedStores
 from lab.results.choice import choose
@@ -29,7 +25,8 @@ from lab.stages import by_name
 
 BUNDLED_NAME = "bundled"
 SURVEY = Path("experiments/survey")
-LOCAL = NodeFlags(provider="local", given={})
+PlanRun = Callable[[Path, str], tuple[Plan, Lab]]
+"""Plans all stages of the experiment in a folder on a version, as `lab run --missing` does on local nodes."""
 
 
 class Purpose(Enum):
@@ -49,8 +46,9 @@ class Job:
     """As it was given, which may be a folder of binaries."""
     plan: Plan
     lab: Lab
-    flags: Flags
     stores: CachedStores
+    results: Path | None = None
+    """Where its attempts are stored, if not among the experiment's results."""
     purpose: Purpose = Purpose.CLAIMS
     serves: Job | None = None
     """For a baseline or a repetition, the job whose values it is compared with."""
@@ -151,7 +149,7 @@ def name_experiment(folder: Path) -> str:
 def withholds_values(attempt: Reading) -> bool:
     """Return whether a starved node left a compared value unknown, which it can do although all claims hold.
 
-    Durations do not count: a few slow seconds make one unknown, as they did in several attempts of the reference.
+    Durations do not count, because a few slow seconds are enough to make one unknown.
     """
     values = by_name[attempt.stage].values(attempt.observation)
     return any(value.is_withheld and value.rule.is_compared and value.unit != "s" for value in values)
@@ -163,7 +161,7 @@ def list_folders() -> list[Path]:
     return [Path(), *folders]
 
 
-def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job], list[Skipped]]:
+def plan_jobs(versions: Sequence[str], plan_run: PlanRun) -> tuple[list[Job], list[Skipped]]:
     """Return a job for each experiment and version, or else the reason against it."""
     jobs = []
     skipped = []
@@ -171,7 +169,7 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
     for folder in list_folders():
         for version in versions:
             try:
-                jobs.append(_plan_job(folder, version, artifacts, stores))
+                jobs.append(_plan_job(folder, version, plan_run, stores))
             except LabError as error:
                 skipped.append(Skipped(f"{name_experiment(folder)} on {version}", str(error), error.exit_code))
     return jobs, skipped
@@ -179,17 +177,15 @@ def plan_jobs(versions: Sequence[str], artifacts: Path | None) -> tuple[list[Job
 
 def plan_companion(job: Job, version: str, purpose: Purpose, results: Path | None = None) -> Job:
     """Return a job that measures the stages of another one on some version, as its baseline or its repetition."""
-    flags = replace(job.flags, versions=[version], results=results)
-    cells = make_cells(open_releases(), job.cell.distro, version, [], [])
+    cells = make_cells(job.lab.kubernetes.releases, job.cell.distro, version, [], [])
     plan = replace(job.plan, cells=cells)
     lab = replace(job.lab, store=job.stores.open(results)) if results else job.lab
     validate(plan, lab)
-    return replace(job, version=version, plan=plan, lab=lab, flags=flags, purpose=purpose, serves=job)
+    return replace(job, version=version, plan=plan, lab=lab, results=results, purpose=purpose, serves=job)
 
 
-def _plan_job(folder: Path, version: str, artifacts: Path | None, stores: CachedStores) -> Job:
-    flags = Flags(folder=folder, versions=[version], missing=True, artifacts=artifacts)
-    plan, lab = make_plan(flags, LOCAL, warns=False)
+def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStores) -> Job:
+    plan, lab = plan_run(folder, version)
     lab = replace(lab, store=stores.open(lab.store.root))
     (cell,) = plan.cells
     claimed = {claim.stage for claim in lab.claims.claims if language.applies(claim, cell)}
@@ -208,4 +204,4 @@ def _plan_job(folder: Path, version: str, artifacts: Path | None, stores: Cached
         raise UsageError(uncommitted)
     # Damaged results must stop only this experiment.
     lab.store.attempts()
-    return Job(folder=folder, version=version, plan=plan, lab=lab, flags=flags, stores=stores)
+    return Job(folder=folder, version=version, plan=plan, lab=lab, stores=stores)

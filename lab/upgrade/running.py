@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.cli.experiments.jobs import Job, name_experiment
 from lab.core.formatting import count
 from lab.core.model import (
     EXIT_FALSIFIED,
@@ -23,6 +22,7 @@ from lab.core.model import (
 )
 from lab.core.signals import interrupt_on_signal
 from lab.terminal import console
+from lab.upgrade.jobs import Job, name_experiment
 
 LOGS = Path("build/experiments")
 POLL_S = 0.5
@@ -108,8 +108,8 @@ class Runner:
         job = task.job
         stages = ",".join(stage.name for stage in job.plan_rest().stages)
         command = [*LAB, "run", str(job.folder), "--provider=local", f"--versions={job.version}", f"--stages={stages}"]
-        if job.flags.results:
-            command.append(f"--results={job.flags.results}")
+        if job.results:
+            command.append(f"--results={job.results}")
         task.started_s = time.monotonic()
         with locate_log(job).open("ab") as log:
             # In a session of its own, it gets one signal from us, and not a second one from the terminal.

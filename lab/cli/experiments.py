@@ -1,0 +1,76 @@
+"""The program behind `make experiments`. Its arguments are versions or folders of binaries."""
+
+from __future__ import annotations
+
+import os
+import sys
+import traceback
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.cli.planning import make_plan
+from lab.cli.provider_options import NodeFlags
+from lab.cli.run_options import Flags
+from lab.cli.setup import open_releases, warn_about_real_images
+from lab.core import model
+from lab.core.files import explain_os_error
+from lab.core.model import Interrupted, LabError, UsageError
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.terminal import console
+from lab.upgrade.check import check_jobs
+from lab.upgrade.jobs import plan_jobs
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Return the most severe exit code of all runs, with the meanings of `lab run`."""
+    try:
+        return _check_versions(" ".join(arguments).replace(",", " ").split())
+    except LabError as error:
+        console.print_error(str(error))
+        return error.exit_code
+    except Interrupted as error:
+        console.print_error(f"{error}; the same command continues with what is missing")
+        return error.exit_code
+    except OSError as error:
+        console.print_error(explain_os_error(error))
+        return model.EXIT_NODE
+    except KeyboardInterrupt:
+        return model.EXIT_INTERRUPTED
+    except Exception:
+        # Python's own exit code would mean that a claim is falsified.
+        console.print_error(traceback.format_exc())
+        return model.EXIT_BUG
+
+
+def plan_run(folder: Path, version: str) -> tuple[Plan, Lab]:
+    """Return the plan of `lab run FOLDER --versions VERSION --missing --provider local`."""
+    flags = Flags(folder=folder, versions=[version], missing=True, artifacts=_read_artifacts())
+    return make_plan(flags, NodeFlags(provider="local", given={}), warns=False)
+
+
+def _read_artifacts() -> Path | None:
+    folder = os.environ.get("LAB_ARTIFACTS")
+    return Path(folder) if folder else None
+
+
+def _check_versions(texts: Sequence[str]) -> int:
+    versions = _resolve_versions(texts)
+    console.say("reading the experiments and their stored results")
+    jobs, skipped = plan_jobs(versions, plan_run)
+    if any(job.lab.experiment.node.real_images for job in jobs):
+        warn_about_real_images(_read_artifacts())
+    return check_jobs(jobs, skipped)
+
+
+def _resolve_versions(texts: Sequence[str]) -> list[str]:
+    """Look up each minor version once. A folder stays as it is, because each run registers it."""
+    if not texts:
+        raise UsageError("no version given; for example: make experiments VERSIONS=v1.37.1")
+    releases = open_releases()
+    resolved = {releases.version(text): text for text in texts}
+    return [text if "/" in text else version for version, text in resolved.items()]
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
