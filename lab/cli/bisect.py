@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli import provider_options
 from lab.cli.planning import describe_cost, describe_rental, make_plan
-from lab.cli.provider_options import NodeFlags
+from lab.cli.provider_options import NodeFlags, add_node_flags
 from lab.cli.result_options import ResultsOption
 from lab.cli.run_options import MAX_COST_HELP, Flags
 from lab.cli.setup import open_releases
@@ -25,6 +24,7 @@ if TYPE_CHECKING:
     from lab.runner.plan import Plan
 
 
+@add_node_flags()
 def bisect(
     folder: Annotated[Path, typer.Argument(help="The experiment: a folder with CLAIM.md and manifests/.")],
     first: Annotated[str, typer.Argument(help="The older release, such as v1.34.4.")],
@@ -38,14 +38,7 @@ def bisect(
         Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Use only the releases in this folder.")
     ] = None,
     as_json: console.JsonOption = False,
-    provider: provider_options.ProviderOption = None,
-    host: provider_options.HostOption = None,
-    identity: provider_options.IdentityOption = None,
-    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
-    size: provider_options.SizeOption = None,
-    region: provider_options.RegionOption = None,
-    image: provider_options.ImageOption = None,
-    allow_from: provider_options.AllowFromOption = None,
+    nodes: NodeFlags,
 ) -> int:
     """Binary-search for the release where the verdict of a claim changes.
 
@@ -64,7 +57,6 @@ def bisect(
     from lab.runner.cells import make_cells
     from lab.runner.validation import choose_distro
 
-    nodes = NodeFlags.from_arguments(locals())
     experiment = Experiment.find(folder)
     claim_file = history.read(experiment.folder / "CLAIM.md")
     chosen = _select_claim(claim_file.claims, claim)

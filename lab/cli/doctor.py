@@ -7,8 +7,8 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.cli import installed, provider_options
-from lab.cli.provider_options import NodeFlags, format_flag
+from lab.cli import installed
+from lab.cli.provider_options import NodeFlags, add_node_flags, format_flag
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
 from lab.nodes import load_provider
@@ -22,20 +22,13 @@ NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 FIRST_RUN = "lab run --versions 1.36,1.37 --quick"
 
 
+@add_node_flags()
 def doctor(
     *,
     as_json: console.JsonOption = False,
-    provider: provider_options.ProviderOption = None,
-    host: provider_options.HostOption = None,
-    identity: provider_options.IdentityOption = None,
-    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
-    size: provider_options.SizeOption = None,
-    region: provider_options.RegionOption = None,
-    image: provider_options.ImageOption = None,
-    allow_from: provider_options.AllowFromOption = None,
+    nodes: NodeFlags,
 ) -> int:
     """Check the prerequisites of `lab run` with the same options, and suggest a fix for each problem."""
-    nodes = NodeFlags.from_arguments(locals())
     folder = os.environ.get("LAB_ARTIFACTS")
     artifacts = Path(folder) if folder else None
     cls = nodes.choose()

@@ -1,14 +1,15 @@
-"""`--provider` and the flags of each provider's :class:`lab.nodes.contract.NodeOptions`.
+"""`--provider`, and a flag for each annotated field of a provider's :class:`lab.nodes.contract.NodeOptions`.
 
-Every subcommand that starts nodes lists all of these options, and passes its arguments to :class:`NodeFlags`.
+A subcommand that starts nodes gets all of them from :func:`add_node_flags`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import functools
+import inspect
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
-from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin, get_type_hints
 
 import typer
 
@@ -17,9 +18,16 @@ from lab.nodes import PROVIDERS, load_provider
 from lab.nodes.contract import NodeOptions, Provider
 
 NODES = "Nodes"
-PANELS = {"host": "Your own machine (--provider host)", "digitalocean": "Droplets (--provider digitalocean)"}
-"""The headings in --help, by provider."""
-PROVIDER_HELP = "Where nodes run: local, digitalocean or host."
+"""The heading in --help of the flags that do not belong to one provider."""
+Subcommand = Callable[..., int]
+
+
+class _Declaration(NamedTuple):
+    """A flag, as one provider declares it."""
+
+    provider: type[Provider]
+    type: Any
+    help: str
 
 
 def format_flag(name: str) -> str:
@@ -27,59 +35,80 @@ def format_flag(name: str) -> str:
     return "--" + name.replace("_", "-")
 
 
-def _read_help(options: type[NodeOptions]) -> dict[str, str]:
-    """Return the help texts of the fields that are flags, by name."""
-    texts = {}
-    hints = get_type_hints(options, include_extras=True)
-    for field in fields(options):
-        if get_origin(hints[field.name]) is Annotated:
-            _, text = get_args(hints[field.name])
-            if field.default is not None:
+def add_node_flags(*, prefers_local: bool = False) -> Callable[[Subcommand], Subcommand]:
+    """Give a subcommand the flags in place of its keyword parameter ``nodes``, which receives their values.
+
+    For example, ``def doctor(*, nodes: NodeFlags)`` gets ``--provider``, ``--host``, ``--size`` and so on.
+    ``prefers_local`` makes the help say that the environment does not select a provider.
+    """
+
+    def decorate(function: Subcommand) -> Subcommand:
+        added = [_build_provider_parameter(prefers_local)]
+        added += [_build_parameter(name, declarations) for name, declarations in _collect_flags().items()]
+
+        @functools.wraps(function)
+        def subcommand(**arguments: Any) -> int:
+            values = {parameter.name: arguments.pop(parameter.name) for parameter in added}
+            given = {name: value for name, value in values.items() if value is not None}
+            provider = given.pop("provider", None)
+            return function(**arguments, nodes=NodeFlags(provider=provider, given=given))
+
+        signature = inspect.signature(function, eval_str=True)
+        parameters = []
+        for parameter in signature.parameters.values():
+            parameters += added if parameter.name == "nodes" else [parameter]
+        # Typer reads both the signature and the annotations.
+        subcommand.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
+        subcommand.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+        return subcommand
+
+    return decorate
+
+
+@functools.cache
+def _collect_flags() -> dict[str, list[_Declaration]]:
+    """Return the flags of all providers, by the name of their field."""
+    flags: dict[str, list[_Declaration]] = {}
+    for provider in map(load_provider, PROVIDERS):
+        hints = get_type_hints(provider.options, include_extras=True)
+        for field in fields(provider.options):
+            if get_origin(hints[field.name]) is not Annotated:
+                continue
+            value_type, text = get_args(hints[field.name])
+            if field.default is not None and field.default is not False:
                 text = f"{text.removesuffix('.')} (default: {field.default})."
-            texts[field.name] = text
-    return texts
+            flags.setdefault(field.name, []).append(_Declaration(provider, value_type, text))
+    return flags
 
 
-def _collect_help() -> dict[str, str]:
-    texts = {"provider": f"{PROVIDER_HELP} Default: digitalocean if a DigitalOcean token is set, otherwise local."}
-    for name in PROVIDERS:
-        texts.update(_read_help(load_provider(name).options))
-    return texts
+def _build_parameter(name: str, declarations: Sequence[_Declaration]) -> inspect.Parameter:
+    """A flag that providers share has the help of each."""
+    first, *others = declarations
+    if others:
+        panel = NODES
+        text = " ".join(f"{entry.provider.name}: {entry.help}" for entry in declarations)
+    else:
+        panel = f"{first.provider.title} (--provider {first.provider.name})"
+        text = first.help
+    return _declare(name, first.type, typer.Option(format_flag(name), help=text, rich_help_panel=panel))
 
 
-_HELP = _collect_help()
+def _build_provider_parameter(prefers_local: bool) -> inspect.Parameter:
+    *names, last = reversed(PROVIDERS)
+    automatic = [cls for cls in map(load_provider, PROVIDERS) if cls.default_condition]
+    if prefers_local:
+        default = f"local, even if {' or '.join(cls.default_condition for cls in automatic)}"
+    else:
+        default = ", ".join([*(f"{cls.name} if {cls.default_condition}" for cls in automatic), "otherwise local"])
+    text = f"Where nodes run: {', '.join(names)} or {last}. Default: {default}."
+    option = typer.Option("--provider", metavar="NAME", help=text, rich_help_panel=NODES)
+    return _declare("provider", Literal[tuple(PROVIDERS)], option)
 
 
-def _find_owner(name: str) -> str:
-    """Return the provider that has this option."""
-    return next(provider for provider in PROVIDERS if name in _read_help(load_provider(provider).options))
-
-
-def _build_option(name: str) -> Any:
-    panel = PANELS.get(_find_owner(name), NODES)
-    return typer.Option(format_flag(name), help=_HELP[name], rich_help_panel=panel)
-
-
-def _build_provider_option(text: str) -> Any:
-    return typer.Option("--provider", metavar="NAME", help=text, rich_help_panel=NODES)
-
-
-if TYPE_CHECKING:
-    ProviderName = str
-else:
-    ProviderName = Literal[tuple(PROVIDERS)]
-
-ProviderOption = Annotated[ProviderName | None, _build_provider_option(_HELP["provider"])]
-LocalProviderOption = Annotated[
-    ProviderName | None, _build_provider_option(f"{PROVIDER_HELP} Default: local, even if a DigitalOcean token is set.")
-]
-HostOption = Annotated[str | None, _build_option("host")]
-IdentityOption = Annotated[Path | None, _build_option("identity")]
-AllowNodeCommandsOption = Annotated[bool | None, _build_option("allow_node_commands")]
-SizeOption = Annotated[str | None, _build_option("size")]
-RegionOption = Annotated[str | None, _build_option("region")]
-ImageOption = Annotated[str | None, _build_option("image")]
-AllowFromOption = Annotated[str | None, _build_option("allow_from")]
+def _declare(name: str, value_type: Any, option: Any) -> inspect.Parameter:
+    """The default is None, which tells that the flag was not given."""
+    annotation = Annotated[value_type | None, option]
+    return inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=annotation)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,13 +117,6 @@ class NodeFlags:
 
     provider: str | None
     given: Mapping[str, Any]
-
-    @classmethod
-    def from_arguments(cls, arguments: Mapping[str, Any]) -> NodeFlags:
-        """Select the provider options among the arguments of a subcommand."""
-        given = {name: arguments[name] for name in _HELP if arguments[name] is not None}
-        provider = given.pop("provider", None)
-        return cls(provider=provider, given=given)
 
     def list_flags(self) -> list[str]:
         """Return the flags that were given, as the user would remove them."""
@@ -123,10 +145,8 @@ class NodeFlags:
     def options(self, chosen: type[Provider], **requirements: Any) -> NodeOptions:
         """Combine the experiment's requirements with the flags. Raise UsageError for a flag of another provider."""
         for name in self.given:
-            if name not in _read_help(chosen.options):
-                owner = _find_owner(name)
-                flag = format_flag(name)
-                raise UsageError(
-                    f"{flag} has no effect with provider {chosen.name}: remove it, or use --provider {owner}"
-                )
+            owners = [entry.provider.name for entry in _collect_flags()[name]]
+            if chosen.name not in owners:
+                remedy = f"remove it, or use --provider {' or '.join(owners)}"
+                raise UsageError(f"{format_flag(name)} has no effect with provider {chosen.name}: {remedy}")
         return chosen.options(**requirements, **self.given)

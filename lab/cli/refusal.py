@@ -13,7 +13,7 @@ from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
 from lab.core.formatting import group_pairs
 from lab.experiment.upgrade_path import recover_path
-from lab.nodes import PROVIDERS
+from lab.nodes import PROVIDERS, find_provider
 from lab.results.choice import MESSAGE_COLUMNS, MixedInputsError, get_facts, get_sort_key, rank
 from lab.results.identity.recorded import read_steps
 from lab.results.store import Attempt
@@ -22,7 +22,7 @@ from lab.stages import by_name
 from lab.stages.common.contract import Options
 
 _FLAG_BY_PARAMETER = {"pairs": "reps", "repetitions": "reps", "order": "order"}
-_RENTS = "These results are from droplets, so the next command rents droplets again."
+_RENTS = "These results are from {nodes}, so the next command rents {nodes} again."
 _MOVE_THEM = "No single run replaces them. Move the older attempts to another results folder."
 
 
@@ -50,13 +50,12 @@ def _advise(attempts: Sequence[Attempt], flags: Flags, nodes: NodeFlags | None) 
     # Early releases had other providers, and each --path has steps of its own.
     if name not in PROVIDERS or any(recover_path(read_steps(attempt), attempt.cell) for attempt in attempts):
         return [_MOVE_THEM]
-    recorded = NodeFlags(provider=name, given={"host": "USER@ADDRESS"} if name == "host" else {})
-    provider = recorded.choose()
+    provider = find_provider(name)
     advice = "To measure the outdated results again, run:"
     if nodes is None or name != ("local" if flags.is_remote else nodes.choose().name):
         # Results do not record options such as --host and --size.
         flags = Flags(folder=flags.folder, results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
-        nodes = recorded
+        nodes = NodeFlags(provider=name, given={provider.needs: provider.placeholder} if provider.needs else {})
         if not provider.is_local:
             advice = "To measure the outdated results again, run this with your options for the nodes:"
     cells = sorted({attempt.cell for attempt in attempts}, key=get_sort_key)
@@ -76,7 +75,7 @@ def _advise(attempts: Sequence[Attempt], flags: Flags, nodes: NodeFlags | None) 
         reuses=True,
         one_at_a_time=False,
     )
-    warnings = [_RENTS] if name == "digitalocean" else []
+    warnings = [_RENTS.format(nodes=provider.title.lower())] if provider.is_rented else []
     return [*warnings, advice, _fold_command(arguments)]
 
 

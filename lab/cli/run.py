@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import typer
 
-from lab.cli import installed, provider_options, run_options
+from lab.cli import installed, run_options
 from lab.cli.planning import describe, describe_rental, list_node_commands, make_plan
-from lab.cli.provider_options import NodeFlags
+from lab.cli.provider_options import NodeFlags, add_node_flags
 from lab.cli.result_options import FolderArgument
 from lab.cli.run_options import Flags
 from lab.cli.setup import set_verbose
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from lab.runner.plan import Plan
 
 
+@add_node_flags()
 def run(
     folder: FolderArgument = None,
     *,
@@ -43,19 +45,12 @@ def run(
     reps: run_options.RepsOption = None,
     order: run_options.OrderOption = "alternate",
     seed: run_options.SeedOption = None,
-    provider: provider_options.ProviderOption = None,
+    nodes: NodeFlags,
     parallel: run_options.ParallelOption = None,
     keep: run_options.KeepOption = "never",
     distro: run_options.DistroOption = None,
     max_cost: run_options.MaxCostOption = None,
     artifacts: run_options.ArtifactsOption = None,
-    host: provider_options.HostOption = None,
-    identity: provider_options.IdentityOption = None,
-    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
-    size: provider_options.SizeOption = None,
-    region: provider_options.RegionOption = None,
-    image: provider_options.ImageOption = None,
-    allow_from: provider_options.AllowFromOption = None,
     dask: run_options.DaskOption = None,
     github: run_options.GithubOption = False,
     counted_elsewhere: run_options.CountedElsewhereOption = False,
@@ -76,50 +71,13 @@ def run(
       5  a node failed
       6  a node was left behind
     """
-    arguments = locals()
-    return _execute(Flags.from_arguments(arguments), NodeFlags.from_arguments(arguments))
+    return _execute(Flags.from_arguments(locals()), nodes)
 
 
-def plan(
-    folder: FolderArgument = None,
-    *,
-    versions: run_options.VersionsOption = None,
-    stages: run_options.StagesOption = None,
-    quick: run_options.QuickOption = False,
-    missing: run_options.MissingOption = False,
-    results: run_options.ResultsOption = None,
-    preset: run_options.PresetOption = None,
-    gate: run_options.GateOption = None,
-    gate_leg: run_options.GateLegOption = None,
-    path: run_options.PathOption = None,
-    junit: run_options.JunitOption = None,
-    dry_run: run_options.DryRunOption = False,
-    quiet: run_options.QuietOption = False,
-    verbose: run_options.VerboseOption = False,
-    as_json: run_options.JsonOption = False,
-    reps: run_options.RepsOption = None,
-    order: run_options.OrderOption = "alternate",
-    seed: run_options.SeedOption = None,
-    provider: provider_options.ProviderOption = None,
-    parallel: run_options.ParallelOption = None,
-    keep: run_options.KeepOption = "never",
-    distro: run_options.DistroOption = None,
-    max_cost: run_options.MaxCostOption = None,
-    artifacts: run_options.ArtifactsOption = None,
-    host: provider_options.HostOption = None,
-    identity: provider_options.IdentityOption = None,
-    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
-    size: provider_options.SizeOption = None,
-    region: provider_options.RegionOption = None,
-    image: provider_options.ImageOption = None,
-    allow_from: provider_options.AllowFromOption = None,
-    dask: run_options.DaskOption = None,
-    github: run_options.GithubOption = False,
-    counted_elsewhere: run_options.CountedElsewhereOption = False,
-) -> int:
+@functools.wraps(run, assigned=("__annotations__",))
+def plan(**arguments: Any) -> int:
     """Show what `lab run` would do with the same options: versions, stages, minutes, cost."""
-    arguments = {**locals(), "dry_run": True}
-    return _execute(Flags.from_arguments(arguments), NodeFlags.from_arguments(arguments))
+    return run(**{**arguments, "dry_run": True})
 
 
 def _execute(flags: Flags, nodes: NodeFlags) -> int:

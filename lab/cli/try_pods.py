@@ -10,9 +10,8 @@ from typing import Annotated
 
 import typer
 
-from lab.cli import provider_options
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
-from lab.cli.provider_options import NODES, NodeFlags
+from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
 from lab.cli.scan import RenderOption
 from lab.cli.setup import set_verbose
 from lab.cli.try_plan import TryFlags, check_flags, choose_default_versions, make_plan
@@ -38,8 +37,10 @@ REAL_IMAGES = "Real images"
 CLUSTER = "Your cluster"
 
 
+@add_node_flags(prefers_local=True)
 def try_pod(
     paths: Annotated[list[str], typer.Argument(help="Manifests, directories, or - for standard input.")],
+    *,
     versions: Annotated[
         str,
         typer.Option(
@@ -90,7 +91,7 @@ def try_pod(
     ] = False,
     context: Annotated[str | None, typer.Option("--context", help="For --live.", rich_help_panel=CLUSTER)] = None,
     kubeconfig: Annotated[str | None, typer.Option("--kubeconfig", help="For --live.", rich_help_panel=CLUSTER)] = None,
-    provider: provider_options.LocalProviderOption = None,
+    nodes: NodeFlags,
     node_cpus: Annotated[
         int | None, typer.Option("--node-cpus", min=1, metavar="N", help="CPUs of a local node.", rich_help_panel=NODES)
     ] = None,
@@ -105,13 +106,6 @@ def try_pod(
         Path | None,
         typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Directory with binaries.", rich_help_panel=NODES),
     ] = None,
-    host: provider_options.HostOption = None,
-    identity: provider_options.IdentityOption = None,
-    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
-    size: provider_options.SizeOption = None,
-    region: provider_options.RegionOption = None,
-    image: provider_options.ImageOption = None,
-    allow_from: provider_options.AllowFromOption = None,
     verbose: Annotated[
         bool, typer.Option("--verbose", "-v", help="Log every command; show the details and logs of all pods.")
     ] = False,
@@ -138,7 +132,6 @@ def try_pod(
     """
     set_verbose(verbose or console.is_verbose())
     flags = TryFlags.from_arguments(locals())
-    nodes = NodeFlags.from_arguments(locals())
     check_flags(flags, nodes)
     workloads, skipped, walker = _read_workloads(flags)
     if live:

@@ -22,9 +22,8 @@ from lab.kubernetes.contract import EVICTION_THRESHOLD, PROJECT_FOLDER
 from lab.kubernetes.kubectl import parse_object
 from lab.kubernetes.readback import query_kubelet
 from lab.kubernetes.status import Status
-from lab.nodes import page_cache
+from lab.nodes import find_provider, page_cache
 from lab.nodes.contract import Node
-from lab.nodes.digitalocean.sizes import suggest_size
 from lab.nodes.host import Deadline
 from lab.rules.quantities import parse_memory_bytes
 
@@ -103,7 +102,7 @@ def prevent(node: Node) -> AbstractContextManager[None]:
     Relief alone comes too late for running pods: the kubelet evicts one as soon as it sees the shortage.
     """
     # A local node runs no other programs.
-    if node.provider == "local":
+    if find_provider(node.provider).is_local:
         return nullcontext()
     floor_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB + SPARE_MIB
     return page_cache.keep_dropping(node.host, floor_mib, PROJECT_FOLDER)
@@ -126,12 +125,7 @@ def explain(event: str, node: Node, sample: NodeMemorySample | None) -> str:
 def suggest_node(node: Node, lacking_mib: int) -> str:
     """Say how to get a node with enough memory from this node's provider."""
     needed_mib = int(node.facts["memory_mib"]) + lacking_mib + SPARE_MIB
-    needed_gib = math.ceil(needed_mib / 1024)
-    if node.provider == "digitalocean":
-        return f"Use {suggest_size(needed_gib * 1024)}"
-    if node.provider == "local":
-        return f"Set `[node] memory_mib = {needed_gib * 1024}` in cases.toml"
-    return f"Stop other programs on the host, or use one with {needed_gib} GiB of memory"
+    return find_provider(node.provider).suggest_memory(math.ceil(needed_mib / 1024))
 
 
 def read_sample(node: Node, credentials: str) -> NodeMemorySample | None:

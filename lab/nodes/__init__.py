@@ -20,3 +20,11 @@ def load_provider(name: str) -> type[Provider]:
     """Import and return the class of a provider."""
     cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER
     return cls
+
+
+def find_provider(name: str) -> type[Provider]:
+    """Return the class that gives advice about a node or an attempt. Early releases had providers that are gone."""
+    from lab.nodes.contract import Provider
+
+    cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER if name in PROVIDERS else Provider
+    return cls

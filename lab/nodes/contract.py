@@ -21,7 +21,8 @@ CLOUD_INIT_LOG = "/var/log/cloud-init-output.log"
 class NodeOptions:
     """The node size that an experiment requires.
 
-    Providers add options in a subclass. A field ``name: Annotated[type, "help"] = default`` becomes a `lab run` flag.
+    Providers add options in a subclass. A field ``name: Annotated[type, "help"] = default`` becomes a flag of every
+    subcommand that starts nodes. Providers that share a flag must give it the same type.
     """
 
     vcpus: int = 2
@@ -96,9 +97,19 @@ class Provider(ABC):
     """Creates and deletes nodes. Register subclasses in :data:`lab.nodes.PROVIDERS`."""
 
     name: ClassVar[str]
+    title: ClassVar[str] = "Nodes"
+    """The heading of its flags in --help. If its nodes cost money, messages also call them that."""
     options: ClassVar[type[NodeOptions]] = NodeOptions
     needs: ClassVar[str] = ""
     """The name of a required option. Setting it selects this provider."""
+    placeholder: ClassVar[str] = "VALUE"
+    """What stands for the value of that option in a suggested command."""
+    default_condition: ClassVar[str] = ""
+    """When :meth:`is_default` is true, in words for --help."""
+    is_rented: ClassVar[bool] = False
+    """Whether nodes cost money."""
+    steal_remedy: ClassVar[str] = "measure again, or use a machine with dedicated CPUs"
+    """What to do if a hypervisor withholds the CPUs of a node."""
     is_local: ClassVar[bool] = False
     """Whether nodes run on this machine, where they share its CPUs and can use a local control plane."""
     several: ClassVar[bool] = True
@@ -117,6 +128,11 @@ class Provider(ABC):
         """Report whether the environment selects this provider when no flag does."""
         return False
 
+    @classmethod
+    def suggest_memory(cls, memory_gib: int) -> str:
+        """Say how to get a node with so much memory, in a sentence without its period."""
+        return f"Use a node with {memory_gib} GiB of memory"
+
     @abstractmethod
     def checks(self) -> list[Check]:
         """Check this provider's prerequisites on a supported system, without any download, build or cost."""
@@ -133,6 +149,10 @@ class Provider(ABC):
     def require_ready(self) -> None:
         """Raise an error that lists the failed checks and their fixes."""
         require(self.run_preflight())
+
+    def list_warnings(self) -> list[str]:
+        """Return what the user should know about the next node before it boots."""
+        return []
 
     def check_commands_allowed(self, commands: Sequence[str]) -> None:
         """Raise UsageError if an experiment's own commands need the user's consent. On a temporary node they do not."""

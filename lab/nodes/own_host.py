@@ -45,13 +45,21 @@ class OwnHostProvider(folders.FolderProvider):
     """Uses an existing host as root or with sudo. Its host key must be in the user's known_hosts."""
 
     name = "host"
+    title = "Your own machine"
     options = HostOptions
     _options: HostOptions
     needs = "host"
+    placeholder = "USER@ADDRESS"
+    steal_remedy = "the SSH host shares its CPUs, so measure again when its hypervisor is quieter, or on dedicated CPUs"
     several = False
     subfolder = "hosts"
     _architecture = ""
     _facts: Mapping[str, str] = {}
+
+    @classmethod
+    def suggest_memory(cls, memory_gib: int) -> str:
+        """See :class:`lab.nodes.contract.Provider`."""
+        return f"Stop other programs on the host, or use one with {memory_gib} GiB of memory"
 
     def checks(self) -> list[Check]:
         """Log in and check the host, without changing it."""

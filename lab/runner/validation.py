@@ -14,7 +14,6 @@ from lab.experiment.schema import to_tuple
 from lab.kubernetes.locked_gates import check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
-from lab.nodes.digitalocean.provider import DropletProvider
 from lab.results.choice import MESSAGE_COLUMNS
 from lab.runner import claim_check
 from lab.runner.lab import Lab
@@ -145,8 +144,8 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():
         warnings += mistakes
-    if plan.cells and isinstance(lab.provider, DropletProvider):
-        warnings += lab.provider.list_size_warnings()
+    if plan.cells:
+        warnings += lab.provider.list_warnings()
     return warnings
 
 

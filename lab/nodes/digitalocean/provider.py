@@ -33,7 +33,7 @@ from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord
 from lab.nodes.digitalocean import firewall
 from lab.nodes.digitalocean.first_boot import finish_boot, user_data
-from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog
+from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog, suggest_size
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
 from lab.nodes.preflight import Check
@@ -68,14 +68,23 @@ class DropletProvider(folders.FolderProvider):
     """Creates droplets using the API token in the environment."""
 
     name = "digitalocean"
+    title = "Droplets"
     subfolder = "droplets"
     options = DropletOptions
     _options: DropletOptions
+    default_condition = "a DigitalOcean token is set"
+    is_rented = True
+    steal_remedy = "the droplet shares its CPUs, so measure again on dedicated ones, such as `--size g-2vcpu-8gb`"
 
     @classmethod
     def is_default(cls) -> bool:
         """Report whether a token is set."""
         return bool(_read_token())
+
+    @classmethod
+    def suggest_memory(cls, memory_gib: int) -> str:
+        """See :class:`lab.nodes.contract.Provider`."""
+        return f"Use {suggest_size(memory_gib * 1024)}"
 
     def _build_client(self, **options: Any) -> Client:
         token = _read_token()
@@ -119,7 +128,7 @@ class DropletProvider(folders.FolderProvider):
         options = NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"])
         return {"provider": self.name, **options.describe_size()}
 
-    def list_size_warnings(self) -> list[str]:
+    def list_warnings(self) -> list[str]:
         """See :meth:`lab.nodes.digitalocean.sizes.Catalog.list_warnings`."""
         return self._catalog.list_warnings(self._options.size)
 

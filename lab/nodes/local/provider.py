@@ -49,6 +49,7 @@ class LocalProvider(folders.FolderProvider):
     name = "local"
     subfolder = "nodes"
     is_local = True
+    steal_remedy = "measure again when this machine is quieter, or on dedicated CPUs"
     is_exporting = False
     """Whether to check and prepare for :meth:`export`, which needs User-Mode Linux even with KVM."""
     _warned: frozenset[str] = frozenset()
@@ -57,6 +58,11 @@ class LocalProvider(folders.FolderProvider):
     def is_default(cls) -> bool:
         """See :class:`lab.nodes.contract.Provider`."""
         return True
+
+    @classmethod
+    def suggest_memory(cls, memory_gib: int) -> str:
+        """See :class:`lab.nodes.contract.Provider`."""
+        return f"Set `[node] memory_mib = {memory_gib * 1024}` in cases.toml"
 
     def _uses_user_mode(self) -> bool:
         return self.is_exporting or self.engine() == USER_MODE
