@@ -8,15 +8,16 @@ from pathlib import PurePosixPath
 from lab.core.model import JSON
 from lab.experiment.cases import list_containers
 from lab.experiment.schema import Load
+from lab.rules.cgroups import UNITS
 
 FOREVER_S = 100000000
 ENTER_CGROUP = "cd /sys/fs/cgroup\n"
 ENTER_CGROUP_PRIVILEGED = 'read -r own </proc/self/cgroup\ncd "/sys/fs/cgroup${own#0::}"\n'
 """A privileged container has no cgroup namespace, so it sees the root of the node's hierarchy."""
-REPORT_CGROUP = """\
-for file in cpu.weight cpu.max memory.max memory.min memory.low memory.high memory.swap.max /proc/self/oom_score_adj; do
+REPORT_CGROUP = f"""\
+for file in {" ".join(UNITS)} /proc/self/oom_score_adj; do
     read -r value <$file
-    echo "${file##*/} $value"
+    echo "${{file##*/}} $value"
 done >/dev/termination-log
 """
 """An init container exits before the pod is inspected, so it reports its cgroup settings in its termination message.

@@ -22,7 +22,7 @@ from lab.rules.expected import NodeRules, PodTree, compute_expected
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 
-FILES = (WEIGHT, CPU_MAX, MEMORY_MAX, "memory.min", "memory.low", "memory.high", "memory.swap.max")
+FILES = tuple(cgroups.UNITS)
 COMPARED = (WEIGHT, CPU_MAX, MEMORY_MAX)
 CGROUPS = "/sys/fs/cgroup"
 EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$")

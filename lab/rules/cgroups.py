@@ -6,6 +6,7 @@ containers, runc uses the linear one before 1.3.2 and the log-quadratic one sinc
 
 from __future__ import annotations
 
+import enum
 import math
 import re
 from collections.abc import Callable, Mapping
@@ -21,6 +22,27 @@ CPU_MAX = "cpu.max"
 MEMORY_MAX = "memory.max"
 OOM = "oom_score_adj"
 """A file of a container's processes, which is listed with those of its cgroup."""
+
+
+class Unit(enum.Enum):
+    """What the number in a cgroup file means."""
+
+    COUNT = enum.auto()
+    QUOTA = enum.auto()
+    """Microseconds of CPU time in a period, which reports show as CPUs."""
+    BYTES = enum.auto()
+
+
+UNITS = {
+    WEIGHT: Unit.COUNT,
+    CPU_MAX: Unit.QUOTA,
+    MEMORY_MAX: Unit.BYTES,
+    "memory.min": Unit.BYTES,
+    "memory.low": Unit.BYTES,
+    "memory.high": Unit.BYTES,
+    "memory.swap.max": Unit.BYTES,
+}
+"""The files that the lab reads from every cgroup. ``node-scripts/pod_cgroups.py`` repeats their names."""
 
 MIN_SHARES = 2
 MAX_SHARES = 262144

@@ -8,7 +8,9 @@ import re
 import pytest
 
 from lab.observe.node import list_mismatches
+from lab.rules.cgroups import UNITS, Unit
 from lab.stages import kernel
+from lab.stages.common.pod_values import convert_file
 from tests.helpers.captures import (
     EXPERIMENT,
     Mutant,
@@ -393,3 +395,9 @@ def test_mutant_with_a_malformed_cpu_max_is_still_shown(text):
 
     assert verdicts(STAGE, "v1.34.12", raw)[FORMULAS] == "FALSIFIED"
     check_shown(STAGE, "v1.34.12", raw)
+
+
+@pytest.mark.parametrize(("content", "expected"), [("4915", (4915, "")), ("max", ("max", ""))])
+def test_a_count_in_a_cgroup_file_is_not_a_size(monkeypatch, content, expected):
+    monkeypatch.setitem(UNITS, "pids.max", Unit.COUNT)
+    assert convert_file("pids.max", content) == expected

@@ -355,6 +355,7 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_parsers_format(scripts
     assert cgroups.parse_qos_from_path(levels[0][2]) == "Burstable"
     files = [record["files"] for record in filter_by_kind(records, "level")]
     assert files[0] == {name.replace("_", "."): value for name, value in FILES.items()}
+    assert files[0].keys() == cgroups.UNITS.keys()
     assert files[1] == {**dict.fromkeys(files[0]), "cpu.weight": "17"}
     assert files[2]["cpu.weight"] == "79"
     assert [(record["pod"], record["uid"]) for record in filter_by_kind(records, "absent")] == [

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.observe.inside import Sourced
 from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
-from lab.rules.cgroups import CPU_MAX, OOM, Files, parse_cpus
+from lab.rules.cgroups import OOM, UNITS, Files, Unit, parse_cpus
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
@@ -81,14 +81,16 @@ def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
     """Return the content of a cgroup file, in CPUs or MiB where that applies, and its unit."""
     if content is None or isinstance(content, int):
         return content, ""
-    if file == CPU_MAX:
+    if UNITS[file] is Unit.QUOTA:
         cpus = parse_cpus(content)
         if cpus is None:
             return content.removesuffix(" 100000"), ""
         return cpus, "CPUs"
-    if content.isdigit():
+    if not content.isdigit():
+        return content, ""
+    if UNITS[file] is Unit.BYTES:
         return int(content) / MIB, "MiB"
-    return content, ""
+    return int(content), ""
 
 
 def name_file(file: str) -> str:
