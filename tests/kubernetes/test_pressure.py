@@ -77,9 +77,12 @@ def test_a_cache_that_cannot_be_dropped_is_named(clock):
 def test_a_kubelet_without_figures_does_not_prolong_the_wait(clock):
     machine = PressedNode(clock, used_mib=2100)
     machine.describe_memory = lambda: json.dumps({"node": {"memory": {"workingSetBytes": MIB}}})
+    started_s = clock.now
 
     with pytest.raises(NodeError, match="the kubelet gave no figures"):
         wait_ready(machine)
+
+    assert clock.now - started_s < 60
 
 
 def test_a_node_that_never_registers_is_described_in_words(clock):

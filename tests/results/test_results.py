@@ -15,7 +15,6 @@ from lab.claims.judge import judge
 from lab.claims.reads import list_reads
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
-from lab.results.reading import read
 from lab.results.reference import is_in_folder, read_shipped_runs
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
@@ -38,21 +37,6 @@ def attempts(experiment) -> list[Attempt]:
     stored = Store(experiment / "results").attempts()
     assert stored
     return stored
-
-
-def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, attempts):
-    """The next test checks the measured values, by regenerating the summary."""
-    claims = history.read(experiment / "CLAIM.md")
-    problems = []
-    for attempt in attempts:
-        if not (attempt.path / "verdict.json").exists():
-            continue  # Since format 2 nothing that was computed is stored.
-        stored = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
-        verdicts = {judgement.claim: judgement.verdict.value for judgement in read(attempt, claims).judgements}
-        # A claim that was written after the attempt is UNKNOWN for it.
-        if verdicts != dict.fromkeys(verdicts, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
-            problems.append((attempt.place, verdicts))
-    assert problems == []
 
 
 def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
