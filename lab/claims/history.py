@@ -49,7 +49,7 @@ class ClaimFile:
         return code_blocks.find_heading(self.text)
 
     def list_loose_claims(self) -> list[language.Claim]:
-        """Return the claims that are not in a top-level ``yaml`` block. Releases up to 80304d0 did not read them."""
+        """Return the claims that are not in a top-level ``yaml`` block. Releases up to 0.2.0 could miss them."""
         lines: set[int] = set()
         for code_block in code_blocks.find_code_blocks(self.text):
             if code_block.kind == "probable":

@@ -1,6 +1,6 @@
 """Tell the errors that make a pod unreadable from the mistakes that an API server can be asked about.
 
-Releases up to 80304d0 loaded an experiment with such mistakes, so they never stop the loading.
+Such mistakes never stop the loading, because experiments of 0.2.0 and earlier may have them.
 """
 
 from __future__ import annotations

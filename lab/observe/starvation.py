@@ -45,7 +45,7 @@ SAME_CLOCK_S = 2.0
 """A sample of the node takes up to this long to be read, so a smaller offset between the clocks cannot be seen."""
 
 
-class Cause(enum.Enum):
+class Bottleneck(enum.Enum):
     """Who had to wait for whom."""
 
     MACHINE = enum.auto()
@@ -67,7 +67,7 @@ class Starvation:
     ``other_cores`` were used by other work, and ``cpus`` are the node's.
     """
 
-    cause: Cause
+    cause: Bottleneck
     seconds: float
     waited_s: float
     ran_s: float
@@ -79,12 +79,12 @@ class Starvation:
     @property
     def was_seen(self) -> bool:
         """Whether samples show the starvation."""
-        return self.cause is not Cause.UNSAMPLED
+        return self.cause is not Bottleneck.UNSAMPLED
 
     @property
     def is_crowded(self) -> bool:
         """Whether the node had too few CPUs for its own pods."""
-        return self.cause in (Cause.POD, Cause.SERVICES)
+        return self.cause in (Bottleneck.POD, Bottleneck.SERVICES)
 
     def summarize(self) -> str:
         """Return a clause that names the starvation."""
@@ -103,11 +103,11 @@ class Starvation:
         if not self.was_seen:
             return f"{node} has no load samples for {self.unsampled_s:.0f} of {self.seconds:.0f} s"
         if self.is_crowded:
-            subject = "the pod" if self.cause is Cause.POD else "the kubelet and the runtime"
+            subject = "the pod" if self.cause is Bottleneck.POD else "the kubelet and the runtime"
             return f"{subject} waited {self.waited_s:.0f} of {self.seconds:.0f} s for {count(self.cpus, 'busy CPU')}"
         speed = self.ran_s / (self.ran_s + self.waited_s)
         text = f"{node} ran at {speed:.0%} of its speed for {self.seconds:.0f} s"
-        if self.cause is Cause.HYPERVISOR:
+        if self.cause is Bottleneck.HYPERVISOR:
             return f"{text} because of CPU steal time"
         return f"{text} while other work on this machine used {self.other_cores:.1f} cores"
 
@@ -120,7 +120,7 @@ class Starvation:
                 "run fewer pods, or give the node more CPUs with --node-cpus; "
                 "in an experiment, set `cpus` under [node], or `contention = true` if the pods are meant to compete"
             )
-        if self.cause is Cause.HYPERVISOR:
+        if self.cause is Bottleneck.HYPERVISOR:
             return advise_on_steal(self.provider)
         if self.other_cores < LEAST_OTHER_CORES:
             return "this machine has too few CPUs for the node, so run fewer pods or give the node fewer CPUs"
@@ -229,7 +229,7 @@ class Waits:
 
     def find(self, start_s: float, end_s: float, uid: str = "") -> Starvation | None:
         """Return the evidence that anything in the node was starved during a period, except other pods than this."""
-        services = self._add_up(Cause.SERVICES, self.services, start_s, end_s)
+        services = self._add_up(Bottleneck.SERVICES, self.services, start_s, end_s)
         seen = self._find_seen_for_program(start_s, end_s, uid) or _select_starved(services)
         return seen or self._find_unsampled(start_s, end_s)
 
@@ -238,12 +238,12 @@ class Waits:
         return any(self._find_seen_outside(span.start_s, span.start_s + 10) for span in self.machine)
 
     def _find_seen_outside(self, start_s: float, end_s: float) -> Starvation | None:
-        machine = self._add_up(Cause.MACHINE, self.machine, start_s, end_s)
-        hypervisor = self._add_up(Cause.HYPERVISOR, self.hypervisor, start_s, end_s)
+        machine = self._add_up(Bottleneck.MACHINE, self.machine, start_s, end_s)
+        hypervisor = self._add_up(Bottleneck.HYPERVISOR, self.hypervisor, start_s, end_s)
         return _select_starved(machine) or _select_starved(hypervisor)
 
     def _find_seen_for_program(self, start_s: float, end_s: float, uid: str) -> Starvation | None:
-        pod = self._add_up(Cause.POD, self.pods.get(uid, ()), start_s, end_s)
+        pod = self._add_up(Bottleneck.POD, self.pods.get(uid, ()), start_s, end_s)
         return self._find_seen_outside(start_s, end_s) or _select_starved(pod)
 
     def _find_unsampled_outside(self, start_s: float, end_s: float) -> Starvation | None:
@@ -262,9 +262,9 @@ class Waits:
         unsampled_s = _compute_unsampled_s(times, begin_s, end_s)
         if unsampled_s < max(LEAST_WAIT_S, LEAST_SHARE * seconds):
             return None
-        return Starvation(cause=Cause.UNSAMPLED, seconds=seconds, waited_s=0.0, ran_s=0.0, unsampled_s=unsampled_s)
+        return Starvation(cause=Bottleneck.UNSAMPLED, seconds=seconds, waited_s=0.0, ran_s=0.0, unsampled_s=unsampled_s)
 
-    def _add_up(self, cause: Cause, spans: Iterable[_Span], start_s: float, end_s: float) -> Starvation:
+    def _add_up(self, cause: Bottleneck, spans: Iterable[_Span], start_s: float, end_s: float) -> Starvation:
         waited_s = 0.0
         ran_s = 0.0
         other_s = 0.0
@@ -279,7 +279,7 @@ class Waits:
                 stolen_s += share * span.stolen_s
         seconds = end_s - start_s
         if stolen_s > max(0.0, other_s, LEAST_OTHER_CORES * seconds):
-            cause = Cause.HYPERVISOR
+            cause = Bottleneck.HYPERVISOR
         other_cores = max(0.0, other_s / seconds) if seconds > 0 else 0.0
         return Starvation(
             cause=cause,
@@ -321,7 +321,7 @@ def _compute_unsampled_s(times: Sequence[float], start_s: float, end_s: float) -
 
 
 def _select_starved(figures: Starvation) -> Starvation | None:
-    share = SERVICES_SHARE if figures.cause is Cause.SERVICES else LEAST_SHARE
+    share = SERVICES_SHARE if figures.cause is Bottleneck.SERVICES else LEAST_SHARE
     least_s = max(WAIT_PER_RUN * figures.ran_s, LEAST_WAIT_S, share * figures.seconds)
     return figures if figures.waited_s >= least_s else None
 

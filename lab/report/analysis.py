@@ -17,7 +17,7 @@ from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
 from lab.report import article
-from lab.report.selection import Comparison, Group
+from lab.report.selection import Group, StageTable
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
 from lab.results.choice import get_sort_key
 from lab.results.identity.revisions import Change
@@ -119,7 +119,7 @@ class Analysis:
             return []
         neighbours = [group for group in self.others if group.facts == self.group.facts]
         measured = set(self.group.cells)
-        tables: list[Comparison] = []
+        tables: list[StageTable] = []
         for group in neighbours:
             if group.is_reference:
                 tables += group.comparisons.values()

@@ -15,7 +15,7 @@ from lab.core import markdown
 from lab.report import article, grids, pictures, pivot, runs, summary, versions
 from lab.report.analysis import Analysis, format_value
 from lab.report.frames import list_values
-from lab.report.selection import Comparison, Selection
+from lab.report.selection import Selection, StageTable
 from lab.results.store import Attempt
 
 MAX_LINE_CHARS = 1500
@@ -89,7 +89,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
     return _render_document(analyses[0].heading or analyses[0].title(), body)
 
 
-def _render_picture(analysis: Analysis, comparison: Comparison, width: int) -> Markup:
+def _render_picture(analysis: Analysis, comparison: StageTable, width: int) -> Markup:
     return Markup(pictures.render_svg(analysis, comparison, width))
 
 
@@ -121,7 +121,7 @@ def _render_prose(text: str) -> Markup:
 
 
 def build_values_table(
-    analysis: Analysis, comparison: Comparison, raw: RawLines
+    analysis: Analysis, comparison: StageTable, raw: RawLines
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}

@@ -22,7 +22,7 @@ from lab.core.texts import printable
 from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid
 from lab.report.pivot import build_grids
-from lab.report.selection import Comparison
+from lab.report.selection import StageTable
 from lab.report.versions import explain_gates, name_exactly
 from lab.stages.common.tables import Entry, Tone
 
@@ -63,7 +63,7 @@ REFERENCE_NOTE = "Reference results that come with the lab"
 NOTE_INCHES = 0.25
 
 
-def draw(analysis: Analysis, comparison: Comparison | None, width: int = WIDE, title: str = "") -> Figure:
+def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, title: str = "") -> Figure:
     """Draw the chart or the first table of a stage, or the effects table if ``comparison`` is None."""
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
@@ -158,7 +158,7 @@ def _measure_longest_line(texts: Sequence[str]) -> int:
     return max(len(line) for line in lines)
 
 
-def render_svg(analysis: Analysis, comparison: Comparison, width: int) -> str:
+def render_svg(analysis: Analysis, comparison: StageTable, width: int) -> str:
     """Render a scalable inline SVG that takes its colours from the style sheet."""
     overrides = {
         "font.size": 13 if width == WIDE else 11,

@@ -1,6 +1,6 @@
 """Arrange the attempts that :func:`lab.results.choice.choose` has chosen in tables, in the order of the reports.
 
-:class:`Comparison` enforces that a table holds attempts of one stage, stamp and node setup. The user's attempts
+:class:`StageTable` enforces that a table holds attempts of one stage, stamp and node setup. The user's attempts
 and the reference form separate groups, so no headline, count or range of values draws on both.
 """
 
@@ -32,7 +32,7 @@ from lab.results.store import QUICK_RUN, Attempt
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Comparison:
+class StageTable:
     """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
 
     attempts: tuple[Reading, ...]
@@ -97,8 +97,8 @@ class Group:
     """
 
     facts: Mapping[str, str]
-    comparisons: Mapping[str, Comparison]
-    main_tables: Mapping[str, Comparison] = field(default_factory=dict)
+    comparisons: Mapping[str, StageTable]
+    main_tables: Mapping[str, StageTable] = field(default_factory=dict)
 
     @property
     def is_reference(self) -> bool:
@@ -233,7 +233,7 @@ def _list_attempts(groups: Iterable[Group]) -> list[Reading]:
     return attempts
 
 
-def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> list[Comparison]:
+def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> list[StageTable]:
     """Return the tables of one stage: the newest first, but those that missed a change last."""
     identities = {attempt.cell.name: identify(attempt, experiment) for attempt in attempts}
     by_key: dict[tuple[str, Facts], list[Reading]] = {}
@@ -247,7 +247,7 @@ def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> li
             edited.extend(list_changes(attempt, experiment))
         changes = tuple(dict.fromkeys(edited))
         own = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
-        tables.append(Comparison(attempts=tuple(members), changes=changes, identities=own))
+        tables.append(StageTable(attempts=tuple(members), changes=changes, identities=own))
     return sorted(tables, key=lambda table: (bool(table.missed_changes), min(map(rank, table.attempts))))
 
 
@@ -255,7 +255,7 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
     return identity.stamp.digest, tuple(sorted(identity.setup.items()))
 
 
-def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[Group]:
+def _form_groups(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
     """Return a group with the first table of every stage, followed by groups with their other tables."""
     groups: list[Group] = []
     for tables in zip_longest(*stages):

@@ -15,7 +15,7 @@ from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
 from lab.report.runs import describe_origin
-from lab.report.selection import Comparison, Selection
+from lab.report.selection import Selection, StageTable
 from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exactly
 from lab.results.choice import format_attempt, get_choice_key
 from lab.results.contrast import get_software
@@ -206,7 +206,7 @@ def list_software_differences(analysis: Analysis) -> list[str]:
     return lines
 
 
-def _describe_differing_software(comparison: Comparison) -> dict[str, str]:
+def _describe_differing_software(comparison: StageTable) -> dict[str, str]:
     """Return which cells had which version, for the software that has several."""
     by_name: dict[str, dict[str, list[str]]] = {}
     for attempt in comparison.attempts:
@@ -353,7 +353,7 @@ def _build_overview_grid(
     return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
 
 
-def list_notes(analysis: Analysis, comparison: Comparison) -> list[str]:
+def list_notes(analysis: Analysis, comparison: StageTable) -> list[str]:
     """List a stage's notes and problems, followed by their versions unless they apply to all."""
     stage = analysis.stages[comparison.stage]
     by_note: dict[str, list[Cell]] = {}

@@ -1,7 +1,7 @@
 """Compare the tables of a stored summary with the results.
 
 For a summary of a release before 0.3.0, which has no marker, this decides whether it is current. Those layouts are
-final: one of f2e5ea6, and one that e38f15d to 0a67a5e7 share. For a later summary, it only names what differs.
+final: one of the first release, and one that the others share. For a later summary, it only names what differs.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.core.model import ParseError
-from lab.observe.starvation import LOAD_FILE, Cause, Waits
+from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from tests.helpers.load import format_load, sample_idle_node, sample_machine
 
 
@@ -50,9 +50,9 @@ def test_a_wait_of_less_than_a_second_explains_nothing():
     ("figures", "cause"),
     [
         ({}, None),
-        ({"waited": 0.6}, Cause.POD),
-        ({"services": 0.8}, Cause.SERVICES),
-        ({"steal": 0.7}, Cause.HYPERVISOR),
+        ({"waited": 0.6}, Bottleneck.POD),
+        ({"services": 0.8}, Bottleneck.SERVICES),
+        ({"steal": 0.7}, Bottleneck.HYPERVISOR),
         ({"services": 0.3}, None),
         ({"steal": 0.2}, None),
     ],
@@ -78,7 +78,7 @@ def test_contention_that_the_experiment_asks_for_excuses_no_busy_machine():
     crowded = sample_node(waited=0.9, services=0.9)
 
     assert find_cause(crowded, asks_for_contention=True) is None
-    assert find_cause(crowded + sample_machine(0, 30), asks_for_contention=True) is Cause.MACHINE
+    assert find_cause(crowded + sample_machine(0, 30), asks_for_contention=True) is Bottleneck.MACHINE
 
 
 def test_a_kernel_without_pressure_counters_is_read():
@@ -136,7 +136,7 @@ def test_a_period_without_samples_may_have_been_starved(times, unsampled_s):
 def test_missing_samples_affect_only_their_own_period():
     waits = read(sample_idle_node([*range(31), *range(70, 101)]))
     assert (waits.find(0, 30), waits.find(70, 100)) == (None, None)
-    assert waits.find(45, 50).cause is Cause.UNSAMPLED
+    assert waits.find(45, 50).cause is Bottleneck.UNSAMPLED
 
 
 def test_the_start_and_the_end_of_sampling_are_no_gaps():
@@ -151,13 +151,13 @@ def test_the_samples_of_this_machine_do_not_stand_in_for_those_of_the_node():
     quiet = sample_machine(0, 100, lambda time_s: False)
     waits = read(quiet, expects_samples=True)
 
-    assert waits.find(0, 100).cause is Cause.UNSAMPLED
+    assert waits.find(0, 100).cause is Bottleneck.UNSAMPLED
     assert waits.find_outside(0, 100) is None
     assert read(quiet, expects_samples=True, asks_for_contention=True).find(0, 100) is None
 
 
 def test_starvation_that_was_seen_comes_before_a_gap():
-    assert read(sample_node(services=1.0)).find(0, 50).cause is Cause.SERVICES
+    assert read(sample_node(services=1.0)).find(0, 50).cause is Bottleneck.SERVICES
 
 
 @pytest.mark.parametrize("lead_s", [-300, -15, 0, 15, 300])
@@ -167,5 +167,5 @@ def test_the_samples_of_this_machine_are_read_on_the_clock_of_the_node(lead_s):
         records += [sample | {"t": sample["t"] + lead_s}, *sample_idle_node([sample["t"]])]
     waits = read(records)
 
-    assert waits.find(1100, 1110).cause is Cause.MACHINE
+    assert waits.find(1100, 1110).cause is Bottleneck.MACHINE
     assert (waits.find(1000, 1100), waits.find(1110, 1200)) == (None, None)

@@ -1,4 +1,4 @@
-"""Forms of dense code that a review found hundreds of, and that ruff has no rule for.
+"""Forms of dense code that ruff has no rule for.
 
 The node scripts are exempt, because their bytes are part of the stamps.
 """

@@ -24,7 +24,7 @@ from lab.claims.language import parse_claims
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import ci, diff, diff_markdown, export, page, pictures, summary, terminal
 from lab.report.analysis import Analysis, build_analyses, format_conclusion, format_versions
-from lab.report.selection import Comparison
+from lab.report.selection import StageTable
 from lab.report.selection import select as select_for
 from lab.report.side_names import load_sides
 from lab.report.sides import load_published
@@ -130,7 +130,7 @@ def test_incomparable_attempts_cannot_share_a_table(other):
     attempts = (attempt(BEFORE, "class"), other)
     identities = {item.cell.name: identify_plan(item.stamp, {}) for item in attempts}
     with pytest.raises(ResultsError):
-        Comparison(attempts=attempts, identities=identities)
+        StageTable(attempts=attempts, identities=identities)
 
 
 def test_environments_are_ordered_by_age_and_the_reference_comes_last():

@@ -9,14 +9,14 @@ from lab.core.model import EXIT_NODE, NodeError, WaitTimeout
 from lab.experiment import Experiment
 from lab.nodes.contract import SchedulerTimes
 from lab.nodes.local import load
-from lab.observe.starvation import LOAD_FILE, Cause, Starvation, Waits
+from lab.observe.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
 from lab.runner import busy_machine, monitor
 from lab.stages import by_name
 from lab.stages.common.load_log import LoadLog
 from tests.runner.test_run import lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
 # ruff: noqa: F811
-STARVED = Starvation(cause=Cause.MACHINE, seconds=60, waited_s=45, ran_s=15, other_cores=1.7)
+STARVED = Starvation(cause=Bottleneck.MACHINE, seconds=60, waited_s=45, ran_s=15, other_cores=1.7)
 
 
 @pytest.mark.parametrize(

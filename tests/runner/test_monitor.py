@@ -12,7 +12,7 @@ import pytest
 
 from lab.kubernetes.upstream import Installation
 from lab.nodes.ssh import SshHost
-from lab.observe.starvation import LOAD_FILE, Cause, Waits
+from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
 from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
@@ -80,7 +80,7 @@ def test_a_sampler_that_never_prints_leaves_a_gap(monkeypatch):
 
     name, text = context.save.call_args.args
     assert name == LOAD_FILE
-    assert Waits.from_raw({name: text}).find(0, 10).cause is Cause.UNSAMPLED
+    assert Waits.from_raw({name: text}).find(0, 10).cause is Bottleneck.UNSAMPLED
 
 
 def test_a_timeout_is_not_explained_by_samples_that_ended_long_ago(monkeypatch):

@@ -24,7 +24,7 @@ Line = tuple[str, str]
 
 
 @dataclass
-class Cause:
+class Culprit:
     """Diagnoses that one change fixes: the pods of one owner in a cluster, or one location in a file."""
 
     name: str
@@ -190,7 +190,7 @@ class Report:
             return EXIT_USAGE
         return EXIT_FALSIFIED if self.hits else EXIT_OK
 
-    def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Cause]:
+    def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Culprit]:
         """Group diagnoses by cause, largest group first."""
         return sorted(list_causes(diagnoses), key=lambda cause: -len(cause.diagnoses))
 
@@ -362,17 +362,17 @@ class Report:
         return "no YAML, JSON or TOML file was found"
 
 
-def list_causes(diagnoses: Sequence[ScanDiagnosis]) -> list[Cause]:
+def list_causes(diagnoses: Sequence[ScanDiagnosis]) -> list[Culprit]:
     """Group diagnoses by cause, in their order. Those of one line to fix start with the most certain one."""
-    groups: dict[object, Cause] = {}
+    groups: dict[object, Culprit] = {}
     for diagnosis in diagnoses:
         name = _name_cause(diagnosis)
         if not diagnosis.sources:
             place = diagnosis.file if _is_from_cluster(diagnosis) else f"{diagnosis.where} {diagnosis.path}"
-            groups.setdefault((name, place, diagnosis.affected), Cause(name)).diagnoses.append(diagnosis)
+            groups.setdefault((name, place, diagnosis.affected), Culprit(name)).diagnoses.append(diagnosis)
         for source in diagnosis.sources:
             key = (source, diagnosis.affected is False)
-            groups.setdefault(key, Cause(name, source=source)).diagnoses.append(diagnosis)
+            groups.setdefault(key, Culprit(name, source=source)).diagnoses.append(diagnosis)
     for cause in groups.values():
         cause.diagnoses.sort(key=lambda diagnosis: not diagnosis.affected)
     return list(groups.values())

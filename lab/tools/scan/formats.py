@@ -15,7 +15,7 @@ from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
 from lab.tools.common.unevaluated import Unevaluated, format_count
-from lab.tools.scan.answer import Cause, Report, format_subject, list_causes
+from lab.tools.scan.answer import Culprit, Report, format_subject, list_causes
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.messages import describe_rule, format_message, format_overlays, join_fixes
 
@@ -50,7 +50,7 @@ def render_markdown(report: Report) -> str:
     return "\n".join(rows)
 
 
-def _render_cause_row(report: Report, cause: Cause) -> str:
+def _render_cause_row(report: Report, cause: Culprit) -> str:
     first = cause.diagnoses[0]
     fix = join_fixes(cause.fixes)
     if cause.restarts:

@@ -11,7 +11,7 @@ from lab.core.texts import printable
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.common.unevaluated import SHOWN
 from lab.tools.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
-from lab.tools.scan.answer import Cause, Line, Report, format_subject
+from lab.tools.scan.answer import Culprit, Line, Report, format_subject
 from lab.tools.scan.diagnosis import RUNNER_CONFIG
 from lab.tools.scan.messages import format_overlays
 
@@ -80,10 +80,10 @@ def render_unused_values(report: Report, width: int, *, details: bool, has_lists
     yield f"  {'Use' if len(unused) == 1 else 'For the first'}: {printable(command)}", "plain"
 
 
-def _render_causes(report: Report, listed: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+def _render_causes(report: Report, listed: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:
     """List the runners to upgrade, and then the other causes, grouped by their fixes."""
     runners = []
-    by_fix: dict[tuple[str, ...], list[Cause]] = {}
+    by_fix: dict[tuple[str, ...], list[Culprit]] = {}
     for cause in listed:
         fixes = cause.fixes
         if needs_runner_upgrade(fixes):
@@ -101,7 +101,7 @@ def _render_causes(report: Report, listed: Sequence[Cause], width: int, *, detai
             yield from _render_details(causes, width, _INDENT)
 
 
-def _render_runners(causes: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+def _render_runners(causes: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:
     """State the upgrade once, above all runners that it fixes. The workaround follows them."""
     label = "Fix" if len(causes) == 1 else "Fix for all these runners"
     yield "", "plain"
@@ -114,7 +114,7 @@ def _render_runners(causes: Sequence[Cause], width: int, *, details: bool) -> It
         yield from _render_details(causes, width, "")
 
 
-def _render_workarounds(causes: Sequence[Cause], width: int) -> Iterator[Line]:
+def _render_workarounds(causes: Sequence[Culprit], width: int) -> Iterator[Line]:
     """Say for which runners the patch is safe. The list of the others is never cut short."""
     by_advice = group_pairs((cause.fixes[-1], cause) for cause in causes)
     safe = by_advice.pop(RUNNER_PATCH, [])
@@ -134,7 +134,7 @@ def _render_workarounds(causes: Sequence[Cause], width: int) -> Iterator[Line]:
         yield from _wrap(_JOB_PODS, width)
 
 
-def _identify_runner(cause: Cause) -> str:
+def _identify_runner(cause: Culprit) -> str:
     first = cause.diagnoses[0]
     if first.file == "cluster":
         return cause.title
@@ -142,14 +142,14 @@ def _identify_runner(cause: Cause) -> str:
     return f"{cause.place} ({first.name})" if first.name else cause.place
 
 
-def _render_list(causes: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+def _render_list(causes: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:
     shown = causes if details else causes[:MAX_ROWS]
     yield from _render_rows(shown, width)
     if len(shown) < len(causes):
         yield f"  … and {len(causes) - len(shown)} more: --details", "plain"
 
 
-def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
+def _render_rows(causes: Sequence[Culprit], width: int) -> Iterator[Line]:
     starts = align([(cause.place, cause.title) for cause in causes])
     for cause, start in zip(causes, starts, strict=True):
         style = "affected" if cause.diagnoses[0].affected else "possible"
@@ -167,7 +167,7 @@ def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
             yield from _wrap(f"with defaults from {name}", width, _INDENT)
 
 
-def _list_row_notes(cause: Cause) -> list[str]:
+def _list_row_notes(cause: Culprit) -> list[str]:
     """Return what an uncertain answer depends on, and the class that a recreated pod would get."""
     notes = []
     for diagnosis in cause.diagnoses:
@@ -191,7 +191,7 @@ def _render_unaffected_runners(report: Report, width: int, *, details: bool) -> 
             yield from _wrap(f"{runner.where}  {format_subject(runner)}: {note}", width, "  ", hang=4)
 
 
-def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause], width: int) -> Iterator[Line]:
+def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Culprit], width: int) -> Iterator[Line]:
     label = "fix" if len(causes) == 1 else f"fix for these {len(causes)}"
     for number, fix in enumerate(fixes):
         text = f"{label}: {fix}" if number == 0 else fix
@@ -202,7 +202,7 @@ def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause],
         yield f"{_INDENT}{command}", "fix"
 
 
-def _collect_details(causes: Sequence[Cause]) -> dict[str, list[str]]:
+def _collect_details(causes: Sequence[Culprit]) -> dict[str, list[str]]:
     """Return the texts that only --details shows, by heading. A heading without texts is left out."""
     without_row_notes = [cause for cause in causes if not _list_row_notes(cause)]
     sections = {
@@ -213,14 +213,14 @@ def _collect_details(causes: Sequence[Cause]) -> dict[str, list[str]]:
     return {heading: texts for heading, texts in sections.items() if texts}
 
 
-def _merge_texts(causes: Sequence[Cause], name: str) -> list[str]:
+def _merge_texts(causes: Sequence[Culprit], name: str) -> list[str]:
     texts = []
     for cause in causes:
         texts += cause.list_texts(name)
     return list(dict.fromkeys(texts))
 
 
-def _name_details(causes: Sequence[Cause]) -> list[str]:
+def _name_details(causes: Sequence[Culprit]) -> list[str]:
     """Name what --details would add."""
     names = [_DETAIL_NAMES[heading] for heading in _collect_details(causes)]
     if any(cause.fixes != select_primary(cause.fixes) for cause in causes):
@@ -228,7 +228,7 @@ def _name_details(causes: Sequence[Cause]) -> list[str]:
     return names
 
 
-def _render_details(causes: Sequence[Cause], width: int, indent: str) -> Iterator[Line]:
+def _render_details(causes: Sequence[Culprit], width: int, indent: str) -> Iterator[Line]:
     for heading, texts in _collect_details(causes).items():
         yield f"{indent}{heading}:", "plain"
         for text in texts[:MAX_ROWS]:

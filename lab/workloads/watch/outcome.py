@@ -14,8 +14,7 @@ from dataclasses import dataclass, replace
 
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
 from lab.observe.events import Hook, Probe
-from lab.observe.starvation import Cause as StarvationCause
-from lab.observe.starvation import Starvation
+from lab.observe.starvation import Bottleneck, Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.statuses import REMOVED, START_ERROR
 from lab.workloads.common.timeline import Kind, Limit
@@ -270,7 +269,7 @@ def _find_starved(pod: WatchedPod, expected: Expectations) -> Indication | None:
 def _assess_initialization(pod: WatchedPod, name: str) -> Assessment:
     """A slow kubelet or runtime does not keep a running program from ending."""
     starvation = pod.containers[name].starvation
-    if starvation and starvation.cause is StarvationCause.SERVICES:
+    if starvation and starvation.cause is Bottleneck.SERVICES:
         starvation = None
     running = Indication(Cause.STILL_INITIALIZING, name, elapsed_s=_compute_running_s(pod, name), starvation=starvation)
     return Assessment(Outcome.UNKNOWN if starvation else Outcome.NOT_READY, (running,))

@@ -16,7 +16,7 @@ from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
 from lab.tools.tryout.output import comparison, quotas, substitutions
-from lab.tools.tryout.output.comparison import Comparison
+from lab.tools.tryout.output.comparison import Agreement
 from lab.tools.tryout.output.differences import Finding, VersionDifferences
 from lab.tools.tryout.output.measured import MeasuredPod, read_pods
 from lab.tools.tryout.output.table import Line
@@ -50,13 +50,13 @@ def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str], differences:
             _show_pod(pod)
         return
     comparisons = {pod.title: pod.compare_versions() for pod in pods}
-    measured = {pod.title: _describe_finding(pod) for pod in pods if comparisons[pod.title] is Comparison.DIFFERENT}
+    measured = {pod.title: _describe_finding(pod) for pod in pods if comparisons[pod.title] is Agreement.DIFFERENT}
     comparisons = comparison.add_differences(comparisons, differences)
     comparison.show(comparisons, versions, comparison.SETTINGS, differences, measured)
     is_brief = len(pods) > HANDFUL and not console.is_verbose()
     folded = []
     for pod in sorted(pods, key=lambda pod: comparisons[pod.title]):
-        if is_brief and comparisons[pod.title] is Comparison.SAME and not pod.is_computed_wrongly:
+        if is_brief and comparisons[pod.title] is Agreement.SAME and not pod.is_computed_wrongly:
             folded.append(pod)
         else:
             _show_pod(pod, differences.list_fields(pod.title))
@@ -65,7 +65,7 @@ def show_pods(pods: Sequence[MeasuredPod], versions: Sequence[str], differences:
 
 
 def _describe_finding(pod: MeasuredPod) -> Finding:
-    differing = pod.compare_values().count(Comparison.DIFFERENT)
+    differing = pod.compare_values().count(Agreement.DIFFERENT)
     text = f"another value in {count(differing, 'row')} of its table" if differing else "another admission or class"
     return Finding(text, Impact.RESOURCES)
 
@@ -99,11 +99,11 @@ def _show_pod(pod: MeasuredPod, fields: Sequence[Line] = ()) -> None:
         console.show("`lab why` computes the marked values incorrectly: please report this with your manifest.", "red")
 
 
-def _describe_differences(values: Sequence[Comparison], versions: Sequence[str]) -> str:
+def _describe_differences(values: Sequence[Agreement], versions: Sequence[str]) -> str:
     sentences = []
-    if differing := values.count(Comparison.DIFFERENT):
+    if differing := values.count(Agreement.DIFFERENT):
         sentences.append("1 value differs." if differing == 1 else f"{differing} values differ.")
-    if unread := values.count(Comparison.UNKNOWN):
+    if unread := values.count(Agreement.UNKNOWN):
         sentences.append(f"{count(unread, 'value')} could not be read on every version.")
     return " ".join(sentences) or f"The same class and cgroup settings on {' and '.join(versions)}."
 

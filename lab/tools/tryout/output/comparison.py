@@ -17,7 +17,7 @@ from lab.tools.tryout.output.differences import Finding, VersionDifferences
 from lab.workloads.watch.outcome import Cause, Outcome
 
 
-class Comparison(enum.IntEnum):
+class Agreement(enum.IntEnum):
     """How a pod compares between versions, in the order in which pods are printed."""
 
     DIFFERENT = enum.auto()
@@ -56,21 +56,21 @@ _KINDS_OF_FAILURE = frozenset(
 """The other causes are an exit and its restarts, which depend on the moment at which the watch ends."""
 
 
-def compare(results: Sequence[Hashable]) -> Comparison:
-    """Compare the result of each version, which is ``Comparison.REJECTED`` for a rejection and None if unknown."""
+def compare(results: Sequence[Hashable]) -> Agreement:
+    """Compare the result of each version, which is ``Agreement.REJECTED`` for a rejection and None if unknown."""
     known = set(results) - {None}
     if len(known) > 1:
-        return Comparison.DIFFERENT
+        return Agreement.DIFFERENT
     if None in results:
-        return Comparison.UNKNOWN
-    return Comparison.REJECTED if results[0] is Comparison.REJECTED else Comparison.SAME
+        return Agreement.UNKNOWN
+    return Agreement.REJECTED if results[0] is Agreement.REJECTED else Agreement.SAME
 
 
-def add_differences(pods: Mapping[str, Comparison], differences: VersionDifferences) -> dict[str, Comparison]:
+def add_differences(pods: Mapping[str, Agreement], differences: VersionDifferences) -> dict[str, Agreement]:
     """Return the comparisons by title. A pod also differs if its answers do, and is not the same without them."""
     if differences.unreadable:
-        pods = {title: min(comparison, Comparison.UNKNOWN) for title, comparison in pods.items()}
-    return {**pods, **dict.fromkeys(differences.find_worst({}), Comparison.DIFFERENT)}
+        pods = {title: min(comparison, Agreement.UNKNOWN) for title, comparison in pods.items()}
+    return {**pods, **dict.fromkeys(differences.find_worst({}), Agreement.DIFFERENT)}
 
 
 def show_outcomes(answers: Mapping[str, Mapping[str, Answer]], differences: VersionDifferences) -> None:
@@ -79,7 +79,7 @@ def show_outcomes(answers: Mapping[str, Mapping[str, Answer]], differences: Vers
     measured = {}
     for title, by_version in answers.items():
         pods[title] = compare([_identify_outcome(answer) for answer in by_version.values()])
-        if pods[title] is Comparison.DIFFERENT:
+        if pods[title] is Agreement.DIFFERENT:
             measured[title] = _describe_outcomes(by_version)
     versions = list(next(iter(answers.values())))
     show(add_differences(pods, differences), versions, OUTCOMES, differences, measured)
@@ -99,13 +99,13 @@ def _identify_outcome(answer: Answer) -> Hashable:
     if assessment.outcome is Outcome.UNKNOWN:
         return None
     if not answer.pod.qos:
-        return Comparison.REJECTED
+        return Agreement.REJECTED
     causes = {indication.cause for indication in assessment.indications}
     return assessment.outcome, _KINDS_OF_FAILURE & causes
 
 
 def show(
-    pods: Mapping[str, Comparison],
+    pods: Mapping[str, Agreement],
     versions: Sequence[str],
     scope: Scope,
     differences: VersionDifferences,
@@ -119,8 +119,8 @@ def show(
         return
     titles = group_pairs((comparison, title) for title, comparison in pods.items())
     where = f"{', '.join(versions[:-1])} and {versions[-1]}"
-    different = titles.get(Comparison.DIFFERENT, [])
-    same = titles.get(Comparison.SAME, [])
+    different = titles.get(Agreement.DIFFERENT, [])
+    same = titles.get(Agreement.SAME, [])
     console.show("")
     if different:
         heading = f"{_count_pods(different, len(pods), ('differs', 'differ'))} between {where}."
@@ -129,9 +129,9 @@ def show(
     if same:
         subject = _count_pods(same, len(pods), ("has", "have"))
         console.show(printable(f"{subject} {scope.same} on {where}."), "" if different else "bold")
-    if unknown := titles.get(Comparison.UNKNOWN):
+    if unknown := titles.get(Agreement.UNKNOWN):
         console.show(printable(f"Not compared, for lack of an answer on some version: {', '.join(unknown)}."), "yellow")
-    if rejected := titles.get(Comparison.REJECTED):
+    if rejected := titles.get(Agreement.REJECTED):
         console.show(printable(f"Rejected by {where}: {', '.join(rejected)}."), "red")
     if differences.unreadable:
         console.show(f"These raw files cannot be read: {', '.join(differences.unreadable)}.", "yellow")

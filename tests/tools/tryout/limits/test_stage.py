@@ -9,7 +9,7 @@ import yaml
 
 from lab.core.model import Interrupted
 from lab.manifest.pods import make_pod_name
-from lab.observe.starvation import Cause, Starvation
+from lab.observe.starvation import Bottleneck, Starvation
 from lab.tools.tryout.limits import trials
 from lab.tools.tryout.limits.search import MOST_ROUNDS
 from lab.tools.tryout.limits.state import Standing
@@ -516,7 +516,7 @@ def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answe
 
 @pytest.fixture
 def starved_if_unready(monkeypatch):
-    starvation = Starvation(cause=Cause.MACHINE, seconds=12, waited_s=9, ran_s=3, other_cores=1.7)
+    starvation = Starvation(cause=Bottleneck.MACHINE, seconds=12, waited_s=9, ran_s=3, other_cores=1.7)
 
     def find_starved_containers(listed, *_):
         return {item.name: starvation for item in listed.containers if item.status.is_running and not item.status.ready}

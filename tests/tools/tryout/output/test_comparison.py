@@ -11,7 +11,7 @@ from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Branch, PodTree
 from lab.stages.kernel import StartFailure
 from lab.tools.tryout.output import cgroups, comparison
-from lab.tools.tryout.output.comparison import OUTCOMES, SETTINGS, Comparison
+from lab.tools.tryout.output.comparison import OUTCOMES, SETTINGS, Agreement
 from lab.tools.tryout.output.differences import VersionDifferences
 from lab.tools.tryout.output.measured import MeasuredPod, Result
 from lab.tools.tryout.output.table import Line
@@ -165,7 +165,7 @@ def test_what_the_kubelet_rejects_or_evicts_opens_the_answer(capsys):
         {"web": running, "tuned": {"phase": "Failed", "reason": "SysctlForbidden"}, "logger": running},
         {"web": running | {"resources": {}}, "tuned": running, "logger": evicted},
     )
-    pods = dict.fromkeys(["Pod web", "Pod logger"], Comparison.SAME) | {"Pod tuned": Comparison.UNKNOWN}
+    pods = dict.fromkeys(["Pod web", "Pod logger"], Agreement.SAME) | {"Pod tuned": Agreement.UNKNOWN}
 
     comparison.show(comparison.add_differences(pods, differences), ["v1.31.0", "v1.32.0"], SETTINGS, differences, {})
 
