@@ -10,6 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
+from lab.observe.raw_lines import RawLine
 from lab.rules.statuses import OOM_KILLED
 
 INSIDE_FILE = "inside.jsonl"
@@ -21,7 +22,7 @@ class Sourced:
     """A value, or None if it was not read, and its ``file:line``."""
 
     value: float | str | None = None
-    source: str = ""
+    source: RawLine = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,6 +15,7 @@ from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node
 from lab.observe.inside import INSIDE_FILE, Inside, Sourced, observe_inside, parse_inside
 from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.observe.raw_lines import RawLine
 from lab.rules import cgroups, qos
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files
 from lab.rules.defaults import parse_resource_list, read_pod
@@ -96,11 +97,11 @@ class ObservedPod:
         """The first container: ``container`` in claims."""
         return self.containers[0] if self.containers else None
 
-    def source(self, *path: str | int) -> str:
+    def source(self, *path: str | int) -> RawLine:
         """Return the ``file:line`` of a field in the pod list, or an empty string."""
         return self.listed.source(*path) if self.listed else ""
 
-    def locate_termination_message(self, name: str) -> str:
+    def locate_termination_message(self, name: str) -> RawLine:
         """Return the ``file:line`` of the status with an init container's termination message, or an empty string."""
         if self.listed is None:
             return ""

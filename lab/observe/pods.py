@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import functools
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import yaml
-
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
 from lab.manifest.workloads import get_mapping, list_mappings
+from lab.observe.raw_lines import JsonFile, RawLine
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
@@ -49,7 +47,7 @@ class ListedPod:
     status: Status
     containers: tuple[Container, ...]
     item: JSON
-    lines: PodLines
+    file: JsonFile
     position: int
 
     @property
@@ -80,43 +78,17 @@ class ListedPod:
         """The priority resolved from the PriorityClass."""
         return int(self.spec.get("priority", 0))
 
-    def source(self, *path: str | int) -> str:
+    def source(self, *path: str | int) -> RawLine:
         """Return the location of a field, such as ``pods.json:12``, or an empty string."""
-        return self.lines.source("items", self.position, *path)
-
-
-class PodLines:
-    """A lazy line index of a JSON document. It uses the YAML parser, which tracks line numbers."""
-
-    def __init__(self, name: str, text: str) -> None:
-        self._name = name
-        self._text = text
-
-    @functools.cached_property
-    def _root(self) -> Any:
-        return yaml.compose(self._text, Loader=yaml.CSafeLoader)
-
-    def source(self, *path: str | int) -> str:
-        """Return the ``name:line`` at a path of keys and indexes, or an empty string."""
-        node = self._root
-        for part in path:
-            if isinstance(node, yaml.MappingNode):
-                node = next((value for key, value in node.value if key.value == part), None)
-            elif isinstance(node, yaml.SequenceNode) and isinstance(part, int) and part < len(node.value):
-                node = node.value[part]
-            else:
-                return ""
-        if node is None:
-            return ""
-        return f"{self._name}:{node.start_mark.line + 1}"
+        return self.file.locate("items", self.position, *path)
 
 
 def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: bool = False) -> list[ListedPod]:
     """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
-    lines = PodLines(name, text)
     try:
-        items = json.loads(text)["items"]
-        return [_parse_pod(item, position, lines, counts_as_written) for position, item in enumerate(items)]
+        file = JsonFile(name, text)
+        items = file.document["items"]
+        return [_parse_pod(item, position, file, counts_as_written) for position, item in enumerate(items)]
     except (ParseError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
@@ -138,7 +110,7 @@ def has_readiness_probes(spec: Mapping[str, Any]) -> bool:
     return any(container.get("readinessProbe") or container.get("startupProbe") for container in containers)
 
 
-def _parse_pod(item: JSON, position: int, lines: PodLines, counts_as_written: bool) -> ListedPod:
+def _parse_pod(item: JSON, position: int, file: JsonFile, counts_as_written: bool) -> ListedPod:
     metadata = item["metadata"]
     spec = item["spec"]
     status = read_status(item, counts_as_written=counts_as_written)
@@ -153,7 +125,7 @@ def _parse_pod(item: JSON, position: int, lines: PodLines, counts_as_written: bo
             *_join_statuses(spec, "initContainer", status.init_container_statuses),
         ),
         item=item,
-        lines=lines,
+        file=file,
         position=position,
     )
 

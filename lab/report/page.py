@@ -128,7 +128,7 @@ def build_values_table(
     rows: dict[tuple[str, str], dict[str, list[LinkedValue]]] = {}
     for row in list_values(comparison.attempts, analysis.stages).to_dict("records"):
         columns = rows.setdefault((row["pod"], row["quantity"]), {cell: [] for cell in attempts})
-        anchor = raw.add(attempts[row["cell"]], row["source"])
+        anchor = raw.add(attempts[row["cell"]], str(row["source"]))
         value = LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor)
         columns[row["cell"]].append(value)
     table = []

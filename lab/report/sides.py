@@ -12,6 +12,7 @@ import pandas as pd
 
 from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
+from lab.observe.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.frames import list_values
 from lab.report.versions import REFERENCE
@@ -43,7 +44,7 @@ class Description(NamedTuple):
     """The ``subject`` and ``source`` of a :class:`lab.stages.common.declarations.Value`."""
 
     subject: str = ""
-    source: str = ""
+    source: RawLine = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -45,7 +45,7 @@ class Change:
     @property
     def evidence(self) -> str:
         """The raw line or file of the value, or else the raw output of the attempt."""
-        return os.path.relpath(self.attempt.path / "raw" / self.quantity.description.source)
+        return os.path.relpath(self.attempt.path / "raw" / str(self.quantity.description.source))
 
     @property
     def identity(self) -> Hashable:

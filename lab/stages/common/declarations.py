@@ -41,6 +41,7 @@ from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
 from lab.observe.inside import Sourced
+from lab.observe.raw_lines import RawLine
 
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
@@ -104,7 +105,7 @@ NOT_COMPARED = Rule(is_compared=False)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Value:
-    """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is like ``cgroups.jsonl:12``.
+    """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is its raw line.
 
     ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
     the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
@@ -117,7 +118,7 @@ class Value:
     value: Scalar
     unit: str = ""
     repetition: int = 1
-    source: str = ""
+    source: RawLine = ""
     name: str = ""
     rule: Rule = EXACT
     table_order: int = 0
@@ -207,7 +208,7 @@ class Record(Generic[T]):
         return sorted(values, key=lambda value: value.table_order)
 
     def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
-        """Return the record with only some fields, because sources take time to find.
+        """Return the record with only some fields, whose rows are quicker to list.
 
         ``with_keyed`` keeps those whose names depend on the experiment or the node.
         """
@@ -250,7 +251,7 @@ class Field(Declaration[T]):
 
     name: str
     read: Callable[[T], Any]
-    source: Callable[[T], str] = lambda item: ""
+    source: Callable[[T], RawLine] = lambda item: ""
     _: KW_ONLY
     quantity: str | Callable[[T], str] | None = None
     """Its name in reports, after the title of the record; by default ``name``. A function also replaces the title."""
@@ -288,7 +289,7 @@ class Field(Declaration[T]):
             label = _join_words(stem, *keys)
             quantity = _join_words(owner, label)
             value = _strip_sources(leaf)
-            source = ""
+            source: RawLine = ""
             if value is not None:
                 source = leaf.source if isinstance(leaf, Sourced) else self.source(item)
             number, unit = (None, self.unit) if is_unknown else self._convert_for_reports(value)

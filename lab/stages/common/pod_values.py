@@ -10,6 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.observe.inside import Sourced
 from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
+from lab.observe.raw_lines import RawLine
 from lab.rules.cgroups import OOM, UNITS, Files, Unit, parse_cpus
 from lab.stages.common.declarations import (
     NOT_COMPARED,
@@ -39,9 +40,9 @@ class Cgroup:
     """A cgroup. ``find_report`` locates the values that a container reported itself, because its cgroup is gone."""
 
     observed: ObservedCgroup
-    find_report: Callable[[], str] = lambda: ""
+    find_report: Callable[[], RawLine] = lambda: ""
 
-    def locate(self) -> str:
+    def locate(self) -> RawLine:
         """Return the source of its files."""
         return self.observed.source or self.find_report()
 
@@ -72,7 +73,7 @@ class PodContainer:
         """Return the quantity of a value of its processes, which has no title in a pod's only container."""
         return name if len(self.pod.containers) == 1 else f"{self.title} {name}"
 
-    def locate_processes(self) -> str:
+    def locate_processes(self) -> RawLine:
         """Return the source of the values of its processes."""
         return self.observed.oom_source or self.pod.locate_termination_message(self.name)
 

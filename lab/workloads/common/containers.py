@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.kubernetes.status import ContainerStatus
+from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import LOST, OOM_KILLED
 from lab.workloads.common.starved_containers import was_killed_by_probe
@@ -41,7 +42,7 @@ class ContainerRecord:
     late_kill: Starvation | None = None
     """The evidence that the node may have made it miss its grace period."""
 
-    def locate(self, name: str) -> str:
+    def locate(self, name: str) -> RawLine:
         """Return the raw line of a value, by its name in claims. That depends on the files of the stage."""
         raise NotImplementedError
 

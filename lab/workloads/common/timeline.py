@@ -20,6 +20,7 @@ from lab.kubernetes.status import ContainerStatus, StateDetails, strip_runtime
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, parse_api_events
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
+from lab.observe.raw_lines import RawLine
 from lab.rules import messages
 from lab.rules.expected import REGULAR_CONTAINER
 
@@ -101,7 +102,7 @@ class Event:
     """None if the kernel has not logged the kill."""
     process: str = ""
     """The name of the process that the kernel chose to kill."""
-    source: str = ""
+    source: RawLine = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

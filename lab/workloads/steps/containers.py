@@ -8,6 +8,7 @@ from functools import partial
 
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.pods import Container, ListedPod
+from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 from lab.workloads.common.container_logs import Instance
@@ -23,7 +24,7 @@ class Ending:
     """How a pod and its containers have ended so far. ``shutdown_s`` is None until an eviction or deletion is over."""
 
     shutdown_s: float | None
-    source: str
+    source: RawLine
     terminations: Mapping[str, Event]
     oom_kills: Sequence[Event]
     logs: Mapping[str, Sequence[Instance]]
@@ -40,11 +41,11 @@ class StepContainer(ContainerRecord):
 
     termination: Event | None
     logs: Sequence[Instance] | None
-    locate_in_status: Callable[..., str] = lambda *path: ""
+    locate_in_status: Callable[..., RawLine] = lambda *path: ""
 
-    def locate(self, name: str) -> str:
+    def locate(self, name: str) -> RawLine:
         """Return the line of a log that has the value, or else that of the status."""
-        source = ""
+        source: RawLine = ""
         if name == "exit_code" and self.termination:
             source = self.termination.source
         elif name == "oom_kills":
@@ -99,7 +100,7 @@ def read_gone_containers(ending: Ending) -> dict[str, StepContainer]:
     return containers
 
 
-def _locate_in_status(pod: ListedPod, container: Container, *path: str) -> str:
+def _locate_in_status(pod: ListedPod, container: Container, *path: str) -> RawLine:
     return pod.source(*container.path, *path) if container.path else ""
 
 

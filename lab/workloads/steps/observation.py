@@ -16,7 +16,8 @@ from lab.observe import inside
 from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
-from lab.observe.pods import ListedPod, PodLines
+from lab.observe.pods import ListedPod
+from lab.observe.raw_lines import JsonFile, RawLine
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
@@ -41,13 +42,13 @@ class NodeStatus:
 
     conditions: Mapping[str, str]
     resources: Mapping[str, dict[str, str]]
-    lines: PodLines
+    file: JsonFile
 
-    def locate(self, *path: str | int) -> str:
+    def locate(self, *path: str | int) -> RawLine:
         """Return the source of a field of the status."""
-        return self.lines.source("status", *path)
+        return self.file.locate("status", *path)
 
-    def locate_condition(self, name: str) -> str:
+    def locate_condition(self, name: str) -> RawLine:
         """Return the source of a condition."""
         position = list(self.conditions).index(name)
         return self.locate("conditions", position, "status")
@@ -93,7 +94,7 @@ class PodSnapshot:
                 text += f" ({', '.join(counts)})"
         return text
 
-    def locate(self, field: str) -> str:
+    def locate(self, field: str) -> RawLine:
         """Return the source of a field of the status."""
         return self.listed.source("status", field)
 
@@ -141,7 +142,7 @@ class Snapshot:
         doubts = {name: to_unknown_part(pod.container_starvation) for name, pod in self.pods.items()}
         return {name: doubt for name, doubt in doubts.items() if doubt}
 
-    def locate_first(self, kind: Kind) -> str:
+    def locate_first(self, kind: Kind) -> RawLine:
         """Return the source of the first event of one kind, or an empty string."""
         return next((event.source for event in self.select(kind)), "")
 
@@ -399,14 +400,14 @@ def _parse_available_mib(files: Raw) -> int | None:
 
 def _parse_node(file: File) -> NodeStatus:
     """Return the conditions and the resources. Like cgroup files, quantities are plain numbers in strings."""
-    file_name, text = file
-    status = json.loads(text)["status"]
+    node = JsonFile(*file)
+    status = node.document["status"]
     resources = {}
     for key in ("capacity", "allocatable"):
         if key in status:
             resources[key] = {name: _format_quantity(value) for name, value in status[key].items()}
     conditions = {entry["type"]: entry["status"] for entry in status["conditions"]}
-    return NodeStatus(conditions=conditions, resources=resources, lines=PodLines(file_name, text))
+    return NodeStatus(conditions=conditions, resources=resources, file=node)
 
 
 def _format_quantity(quantity: str) -> str:

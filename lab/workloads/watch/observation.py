@@ -10,6 +10,7 @@ from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Probe
+from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation
 from lab.rules.defaults import read_pod
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
@@ -66,13 +67,13 @@ class WatchedContainer(ContainerRecord):
     log_view: Mapping[str, float | str | UnknownPart] | None = None
     tail: Sequence[str] | None = None
     log_tail: str | None = None
-    sources: Mapping[str, str] = field(default_factory=dict)
+    sources: Mapping[str, RawLine] = field(default_factory=dict)
     restart_policy: str = "Always"
     open_probes: Sequence[OpenProbe] = ()
     cores: float | None = None
     """Its average CPU usage while its instances ran."""
 
-    def locate(self, name: str) -> str:
+    def locate(self, name: str) -> RawLine:
         """Return the raw line of a value."""
         return self.usage.source if name == "oom_kills" else self.sources.get(name, "")
 
@@ -132,9 +133,9 @@ class WatchedPod:
 
     containers: Mapping[str, WatchedContainer]
     qos: str | None = None
-    qos_source: str = ""
+    qos_source: RawLine = ""
     status: Status | None = None
-    status_source: str = ""
+    status_source: RawLine = ""
     message: str | None = None
     """That of its status, with its gaps."""
     ready_s: float | None = None

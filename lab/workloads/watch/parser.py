@@ -15,6 +15,7 @@ from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
@@ -337,7 +338,7 @@ class _Window:
 
     def _locate_values(
         self, pod: ListedPod, container: Container, instance: Record | None, log: ContainerLog, end: Event | None
-    ) -> dict[str, str]:
+    ) -> dict[str, RawLine]:
         path = container.path
         key = "state" if container.status.state.terminated else "lastState"
         reason_source = pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state")

@@ -11,6 +11,7 @@ from typing import Any
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
 from lab.observe.inside import Sourced
+from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import to_unknown_part
 from lab.stages.common.declarations import (
     NOT_COMPARED,
@@ -77,7 +78,7 @@ def _select_containers(pod: WatchedPod) -> dict[str, WatchedPodContainer]:
     return {name: WatchedPodContainer(pod, container) for name, container in pod.containers.items()}
 
 
-def _locate_status(pod: WatchedPod) -> str:
+def _locate_status(pod: WatchedPod) -> RawLine:
     return pod.status_source
 
 
