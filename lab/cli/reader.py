@@ -9,7 +9,6 @@ from pathlib import Path
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
 from lab.cli.provider_options import NodeFlags
-from lab.cli.refusal import explain_refusal
 from lab.cli.run_options import Flags
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
@@ -121,6 +120,9 @@ class Reader:
         try:
             selection = select(readings, self.experiment)
         except MixedInputsError as error:
+            # Its advice needs the code that plans a run.
+            from lab.cli.refusal import explain_refusal
+
             is_own = store.root.resolve() == self.experiment.results.resolve()
             flags = replace(self._flags, results=None if is_own else store.root)
             raise ResultsError(explain_refusal(error, flags, self._nodes)) from error

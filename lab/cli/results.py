@@ -45,7 +45,6 @@ def summary(
       lab summary --check
     """
     from lab.cli.reader import open_results
-    from lab.report import ci
     from lab.report.summary_files import read_notes, write_reports
 
     if check and (add or html or plots or junit):
@@ -72,6 +71,8 @@ def summary(
         for name, data in pictures.render_files(analyses[0]).items():
             write_atomically(plots / name, data)
     if junit:
+        from lab.report import ci
+
         write_atomically(junit, ci.render_junit(analyses))
     write_reports(reader.experiment, store, analyses, selection)
     if as_json:

@@ -8,11 +8,13 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from lab.core.model import DiskFull
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
-from lab.nodes.ssh import SshHost
+
+if TYPE_CHECKING:
+    from lab.nodes.ssh import SshHost
 
 CLOUD_INIT_LOG = "/var/log/cloud-init-output.log"
 

@@ -190,16 +190,20 @@ class Waits:
         node_pairs = list(itertools.pairwise(node))
         crowded_pairs = [] if start["asks_for_contention"] else node_pairs
         pods: dict[str, list[_Span]] = {}
+        services = []
         for first, last in crowded_pairs:
+            is_saturated = _is_saturated(first, last)
+            if is_saturated:
+                services += _read_services_span(first, last)
             for uid in last["pods"]:
-                pods.setdefault(uid, []).extend(_read_pod_span(first, last, uid))
+                pods.setdefault(uid, []).extend(_read_pod_span(first, last, uid, is_saturated))
         # Release 0.8.0 did not record whether a node was meant to have samples.
         expects_samples = bool(node) or start.get("expects_samples", False)
         waits = cls(
             machine=[_read_machine_span(*pair) for pair in itertools.pairwise(machine)],
             # The steal time of a local node repeats what this machine has recorded.
             hypervisor=[] if machine else [_read_steal_span(*pair) for pair in node_pairs],
-            services=[span for pair in crowded_pairs for span in _read_services_span(*pair)],
+            services=services,
             pods=pods,
             cpus=node[0]["cpus"] if node else 0,
             machine_times=sorted(sample["t"] for sample in machine),
@@ -270,6 +274,8 @@ class Waits:
         other_s = 0.0
         stolen_s = 0.0
         for span in spans:
+            if span.end_s <= start_s or span.start_s >= end_s:
+                continue
             overlap_s = min(span.end_s, end_s) - max(span.start_s, start_s)
             if overlap_s > 0:
                 share = overlap_s / (span.end_s - span.start_s)
@@ -351,13 +357,13 @@ def _is_saturated(first: JSON, last: JSON) -> bool:
 
 def _read_services_span(first: JSON, last: JSON) -> list[_Span]:
     """Return nothing if the kernel has no pressure counters."""
-    if first["services_usec"] is None or last["services_usec"] is None or not _is_saturated(first, last):
+    if first["services_usec"] is None or last["services_usec"] is None:
         return []
     waited_s = (last["services_usec"] - first["services_usec"]) / 1e6
     return [_Span(start_s=first["t"], end_s=last["t"], waited_s=waited_s)]
 
 
-def _read_pod_span(first: JSON, last: JSON, uid: str) -> list[_Span]:
+def _read_pod_span(first: JSON, last: JSON, uid: str, is_saturated: bool) -> list[_Span]:
     """The kernel counts the time that a pod is throttled as waiting, but its own limit does not starve it."""
     before = first["pods"].get(uid, [0, 0, 0])
     after = last["pods"][uid]
@@ -365,7 +371,7 @@ def _read_pod_span(first: JSON, last: JSON, uid: str) -> list[_Span]:
         return []
     ran_usec, waited_usec, throttled_periods = (new - old for old, new in zip(before, after, strict=True))
     waited_s = 0.0
-    if _is_saturated(first, last):
+    if is_saturated:
         # The count falls when a container exits.
         throttled_s = max(0, throttled_periods) * PERIOD_S
         waited_s = max(0.0, waited_usec / 1e6 - throttled_s)

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from functools import cached_property
 from typing import NamedTuple
 
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported
@@ -56,7 +57,7 @@ class EffectRow:
         return any(good is False for _, good in self.texts)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Analysis:
     """The results of one environment and the claims about them.
 
@@ -158,8 +159,9 @@ class Analysis:
                 by_cell[attempt.cell.name] = judgement
         return {claim: judgements for claim, judgements in by_claim.items() if judgements}
 
-    def collect_headlines(self) -> dict[str, list[str]]:
-        """Return the headlines that the results support, by stage. Beside current results, only those count."""
+    @cached_property
+    def headlines(self) -> Mapping[str, list[str]]:
+        """The headlines that the results support, by stage. Beside current results, only those count."""
         current = [stage for stage, table in self.group.comparisons.items() if not table.changes]
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
@@ -268,19 +270,19 @@ class Analysis:
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""
-        by_stage = list(self.collect_headlines().values())
+        by_stage = list(self.headlines.values())
         if not by_stage:
             return []
         return by_stage[0][1:]
 
     def collect_other_headlines(self) -> dict[str, list[str]]:
         """Return the headlines of all stages except the one that provides the title."""
-        by_stage = list(self.collect_headlines().items())
+        by_stage = list(self.headlines.items())
         return dict(by_stage[1:])
 
     def title(self) -> str:
         """Return the first headline, or else the verdict counts."""
-        if by_stage := list(self.collect_headlines().values()):
+        if by_stage := list(self.headlines.values()):
             return by_stage[0][0]
         if self.claims:
             return self.count()

@@ -83,7 +83,7 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
         axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
         size = (width / 72, 0.9 + 0.45 * len(columns))
     else:
-        grids = build_grids(analysis, comparison.stage)
+        grids = build_grids(analysis, comparison.stage)["main"]
         grid = grids[0] if grids else Grid(index=(), keys=[], columns=[])
         captions = grid.list_captions() + explain_gates(analysis.group.cells)
         axes.set_xlabel("\n".join(captions))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import TypeVar, get_args
 
 from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
@@ -21,18 +21,21 @@ EVERY_VERSION = "every version"
 FEW_COLUMNS = 4
 
 
-def build_grids(analysis: Analysis, stage: str, section: Section = "main") -> list[Grid]:
-    """Return the grids of one section of a stage."""
-    tables: dict[Row, dict[Cell, Table]] = {}
+def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
+    """Return the grids of a stage, for every section."""
+    tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
     for attempt in analysis.group.comparisons[stage].attempts:
         if attempt.observation is None:
             continue
         for table in _list_tables(analysis, stage, attempt.observation):
-            if table.section == section:
-                by_cell = tables.setdefault(table.index, {})
-                by_cell[attempt.cell] = table
-    grids = [merge_tables(by_cell, analysis.group.cells) for by_cell in tables.values()]
-    return [grid for grid in grids if grid.columns]
+            by_cell = tables.setdefault((table.section, table.index), {})
+            by_cell[attempt.cell] = table
+    grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
+    for (section, _), by_cell in tables.items():
+        grid = merge_tables(by_cell, analysis.group.cells)
+        if grid.columns:
+            grids[section].append(grid)
+    return grids
 
 
 def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:

@@ -244,15 +244,16 @@ def _render_evidence(analysis: Analysis, level: str, *, with_charts: bool) -> li
     for name in analysis.measured_stages:
         title = analysis.stages[name].title
         paragraphs += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
-        paragraphs += _render_grids(build_grids(analysis, name))
+        grids = build_grids(analysis, name)
+        paragraphs += _render_grids(grids["main"])
         if with_charts and name in list_charted_stages(analysis):
             paragraphs.append(f"![{title}]({name}.svg)")
         notes = list_notes(analysis, analysis.group.comparisons[name])
         paragraphs.append(bullets(map(protect, notes)))
-        detail_grids = build_grids(analysis, name, "details") + later_pods.get(name, [])
+        detail_grids = grids["details"] + later_pods.get(name, [])
         if details := _render_grids(detail_grids):
             paragraphs.append(_collapse("Details", details))
-        if tables := _render_grids(build_grids(analysis, name, "diagnostics")):
+        if tables := _render_grids(grids["diagnostics"]):
             diagnostics += [f"**{title}**", *tables]
     paragraphs.append(f"{level} Diagnostics")
     if analysis.claims and not are_claims_collapsed(analysis):

@@ -43,7 +43,8 @@ def build_effects_table(analysis: Analysis) -> TextTable:
 
 def build_stage_tables(analysis: Analysis, stage: str) -> tuple[list[TextTable], list[str]]:
     """Return header and rows of a stage's tables, split so that no word has to be broken, and their footnotes."""
-    grids = build_grids(analysis, stage) + build_grids(analysis, stage, "details")
+    sections = build_grids(analysis, stage)
+    grids = sections["main"] + sections["details"]
     tables = []
     captions = []
     for grid in grids:

@@ -7,44 +7,46 @@ from importlib import import_module
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.stages import dry_run, kernel, qos_class, quota
 from lab.stages.common.contract import Stage
-from lab.stages.cpu import stage as cpu
-from lab.stages.eviction import stage as eviction
 
-STAGES: tuple[Stage, ...] = (
-    qos_class.STAGE,
-    kernel.STAGE,
-    quota.STAGE,
-    cpu.STAGE,
-    eviction.STAGE,
-    eviction.PRIORITY_STAGE,
-)
+STAGES = {
+    # After another stage, the dry runs would first have to wait for the deletion of its pods.
+    "dry-run": "lab.stages.dry_run:STAGE",
+    "class": "lab.stages.qos_class:STAGE",
+    "kernel": "lab.stages.kernel:STAGE",
+    "quota": "lab.stages.quota:STAGE",
+    "cpu": "lab.stages.cpu.stage:STAGE",
+    "eviction": "lab.stages.eviction.stage:STAGE",
+    "eviction-priority": "lab.stages.eviction.stage:PRIORITY_STAGE",
+    "watch": "lab.workloads.watch.stage:STAGE",
+    # Steps come last, because they leave the node changed.
+    "steps": "lab.workloads.steps.stage:STAGE",
+}
+"""Where each stage is defined, in execution order."""
 WORKLOAD_STAGES = ("watch", "steps")
-"""The stages in ``lab/workloads/``. Steps come last, because they leave the node changed."""
+"""The stages that can run the pods' own images."""
 
 
 class _Registry(Mapping[str, Stage]):
-    """All stages by name. A stage for workloads is imported when it is first looked up."""
+    """All stages by name. A stage is imported when it is first looked up."""
 
     def __init__(self) -> None:
-        # After another stage, the dry runs would first have to wait for the deletion of its pods.
-        self.loaded = {stage.name: stage for stage in (dry_run.STAGE, *STAGES)}
-        self._names = (*self.loaded, *WORKLOAD_STAGES)
+        self.loaded: dict[str, Stage] = {}
 
     def __getitem__(self, name: str) -> Stage:
-        if name in WORKLOAD_STAGES and name not in self.loaded:
-            self.loaded[name] = import_module(f"lab.workloads.{name}.stage").STAGE
+        if name not in self.loaded:
+            module, _, attribute = STAGES[name].partition(":")
+            self.loaded[name] = getattr(import_module(module), attribute)
         return self.loaded[name]
 
     def __contains__(self, name: object) -> bool:
-        return name in self._names
+        return name in STAGES
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._names)
+        return iter(STAGES)
 
     def __len__(self) -> int:
-        return len(self._names)
+        return len(STAGES)
 
 
 by_name = _Registry()

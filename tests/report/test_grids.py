@@ -33,7 +33,7 @@ def find(readings):
 
 
 def columns_of(analysis, stage, section="main"):
-    header, rows = build_grids(analysis, stage, section)[0].to_text()
+    header, rows = build_grids(analysis, stage)[section][0].to_text()
     columns = {}
     for index, title in enumerate(header):
         columns[title] = {row[0]: row[index] for row in rows}
@@ -41,7 +41,7 @@ def columns_of(analysis, stage, section="main"):
 
 
 def list_highlighted(analysis, stage):
-    [grid] = build_grids(analysis, stage)
+    [grid] = build_grids(analysis, stage)["main"]
     highlighted = set()
     for column in grid.columns:
         for row, entry in column.entries.items():
@@ -65,7 +65,7 @@ def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
 
 
 def test_a_wide_table_shows_first_what_differs_between_versions(readings):
-    *differing, common = split(build_grids(find(readings), "kernel")[0])
+    *differing, common = split(build_grids(find(readings), "kernel")["main"][0])
 
     assert len(differing) == 2
     for part in differing:
@@ -136,7 +136,7 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
     }
     observation = dataclasses.replace(reading.observation, pods=pods)
     analysis = find([dataclasses.replace(reading, observation=observation)])
-    _, rows = build_grids(analysis, "kernel")[0].to_text()
+    _, rows = build_grids(analysis, "kernel")["main"][0].to_text()
 
     assert [row for row in rows if "oom_score_adj" in row[0]] == [
         ["container app oom_score_adj", "-997", "969"],
@@ -146,7 +146,7 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
     analysis = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
-    assert build_grids(analysis, "kernel")[0].list_captions() == ["The following values apply to 1.36"]
+    assert build_grids(analysis, "kernel")["main"][0].list_captions() == ["The following values apply to 1.36"]
 
 
 def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):
@@ -187,7 +187,7 @@ def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings,
 @pytest.mark.parametrize("weight", [None, 4], ids=["equal controls", "controls differ"])
 def test_the_kernel_table_has_each_pod_beside_its_control(readings, versions, weight):
     chosen = [reading for reading in readings if reading.stage == "kernel" and reading.cell.label in versions]
-    [grid] = build_grids(find(chosen), "kernel")
+    [grid] = build_grids(find(chosen), "kernel")["main"]
     if weight:
         grid = split_controls(grid, weight)
     titles = [[column.title for column in part.columns] for part in split(grid)]

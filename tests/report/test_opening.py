@@ -72,13 +72,13 @@ def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, ver
 
     assert format_opening(find(changed, FIXED, FIX_OFF)) == FIX_OFF_OPENING
     assert format_opening(find(changed, FIXED)) == ""
-    assert "cpu" not in find(changed, FIXED).collect_headlines()
+    assert "cpu" not in find(changed, FIXED).headlines
 
 
 def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
     changed = change(readings, AFFECTED, "class-empty-block", Verdict.FALSIFIED)
     analysis = find(changed, AFFECTED, FIXED)
-    assert analysis.collect_headlines()["kernel"][0].startswith("On 1.34")
+    assert analysis.headlines["kernel"][0].startswith("On 1.34")
     assert "1.34" in format_opening(analysis)
     assert "1.37" not in format_opening(analysis)
 
@@ -90,7 +90,7 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
     assert "The effect is there: 11% on v1.36.5; " in rows[0][1]
     assert "v1.36.5: predicted ratio < 0.10" in rows[0][1]
     assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
-    assert "only 11% of the CPU" in analysis.collect_headlines()["cpu"][0]
+    assert "only 11% of the CPU" in analysis.headlines["cpu"][0]
 
 
 def test_another_missed_prediction_has_its_value_but_no_headline(readings):
@@ -99,7 +99,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     analysis = find(readings, "v1.36.5", claims=[claim])
 
     assert analysis.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
-    assert analysis.collect_headlines() == {}
+    assert analysis.headlines == {}
 
 
 @pytest.mark.parametrize(

@@ -126,7 +126,7 @@ def list_broken_links(values, raw):
     lengths = {name: len(text.splitlines()) for name, text in raw.items()}
     broken = []
     for value in values:
-        name, _, number = value.source.rpartition(":")
+        name, _, number = str(value.source).rpartition(":")
         if value.source and not 1 <= int(number) <= lengths.get(name, 0):
             broken.append(value)
     return broken

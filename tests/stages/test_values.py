@@ -34,7 +34,7 @@ def test_every_source_line_mentions_its_value(stage, version):
 
     assert with_source
     for value in with_source:
-        name, _, number = value.source.rpartition(":")
+        name, _, number = str(value.source).rpartition(":")
         line = raw[name].splitlines()[int(number) - 1]
         owner = value.pod or value.quantity.split()[0]
         keyword = KEYWORDS.get(value.quantity, owner)

@@ -11,8 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from lab.claims.judge import MALFORMED
-from lab.core.model import JSON, LabError, Stamp
+from lab.core.model import JSON, Stamp
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
@@ -20,9 +19,6 @@ from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.pods import has_readiness_probes
 from lab.results.identity import recorded
 from lab.results.store import Attempt
-from lab.stages.cpu import stage as cpu
-from lab.stages.cpu.observation import group_steal, is_complete
-from lab.stages.cpu.window import compute_steal_difference
 
 SOURCES = "sources"
 """The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
@@ -109,24 +105,20 @@ def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
 
 def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether the cpu stage left a pod without a valid window. Other attempts have the same windows now."""
-    raw = attempt.raw() if attempt.stage == cpu.STAGE.name else {}
-    if not any(name.endswith(f"-{cpu.TRIES}.jsonl") for name in raw):
+    if attempt.stage != "cpu":
         return False
-    try:
-        return not is_complete(cpu.STAGE.parse(raw))
-    except (LabError, *MALFORMED):
-        return True
+    from lab.results.identity import cpu_windows
+
+    return cpu_windows.ran_out_of_tries(attempt)
 
 
 def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether the cpu stage would now have repeated valid windows."""
-    if attempt.stage != cpu.STAGE.name:
+    if attempt.stage != "cpu":
         return False
-    try:
-        shares = cpu.STAGE.parse(attempt.raw())
-    except (LabError, *MALFORMED):
-        return False
-    return is_complete(shares) and compute_steal_difference(group_steal(shares)) > cpu.EVEN_STEAL
+    from lab.results.identity import cpu_windows
+
+    return cpu_windows.had_uneven_steal(attempt)
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:

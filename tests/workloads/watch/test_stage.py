@@ -176,7 +176,7 @@ def test_every_value_links_to_its_raw_line(watched):
         ("oom-4", "app reason"): '"reason": "OOMKilled"',
     }
     for key, text in texts.items():
-        file, line = values[key].source.split(":")
+        file, line = str(values[key].source).split(":")
         assert text in RAW[file].splitlines()[int(line) - 1]
 
 
