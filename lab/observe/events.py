@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import re
 from collections.abc import Iterable, Mapping
@@ -56,9 +57,10 @@ class ApiEvent:
     """Whether it stands for similar events of any container of its pod. It names the container of the first."""
 
 
-def parse_api_events(text: str) -> list[ApiEvent]:
-    """Decode a list of Events in JSON."""
-    return [read_event(item) for item in json.loads(text)["items"]]
+@functools.lru_cache(maxsize=1)
+def parse_api_events(text: str) -> tuple[ApiEvent, ...]:
+    """Decode a list of Events in JSON. The timeline and the parser of its stage ask for the same list in turn."""
+    return tuple(read_event(item) for item in json.loads(text)["items"])
 
 
 def read_event(item: JSON) -> ApiEvent:

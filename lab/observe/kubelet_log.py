@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from lab.core.model import ParseError
 
 EVICTION_PREFIX = "Eviction manager: "
+RANKING = EVICTION_PREFIX + "pods ranked for eviction"
 # Log message: (event kind, required key).
 MESSAGES = {
     "Evicting pod": ("evicting", "pod"),
     EVICTION_PREFIX + "attempting to reclaim": ("reclaim", "resourceName"),
-    EVICTION_PREFIX + "pods ranked for eviction": ("ranked", "pods"),
+    RANKING: ("ranked", "pods"),
     EVICTION_PREFIX + "pod is evicted successfully": ("evicted", "pod"),
     EVICTION_PREFIX + "pod failed to evict": ("failed", "pod"),
     EVICTION_PREFIX + "cannot evict a critical pod": ("critical_refused", "pod"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -85,6 +86,12 @@ class ListedPod:
 
 def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: bool = False) -> list[ListedPod]:
     """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
+    return list(_parse_list(text, name, counts_as_written))
+
+
+@functools.lru_cache(maxsize=2)
+def _parse_list(text: str, name: str, counts_as_written: bool) -> list[ListedPod]:
+    """The timeline asks for a list again that its stage has just parsed, with at most one other in between."""
     try:
         file = JsonFile(name, text)
         items = file.document["items"]

@@ -62,7 +62,7 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
         rules.append(OldRule.WRITTEN_RESTARTS)
     if attempt.stage == "steps" and find_revision(attempt) <= _LAST_WITH_ONLY_SNAPSHOTS:
         rules += [OldRule.UNSTARTED_RESTARTS, OldRule.ONLY_SNAPSHOTS]
-    return raw | dict.fromkeys(rules, "")
+    return {**raw, **dict.fromkeys(rules, "")}
 
 
 def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:

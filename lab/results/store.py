@@ -18,11 +18,13 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
+import posixpath
 import re
 import secrets
 import shutil
 import tempfile
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -31,7 +33,7 @@ from typing import Any, Self
 
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
-from lab.core.model import JSON, Cell, Environment, ResultsError, Stamp, mask_secrets
+from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
 from lab.results import reference
 
 FORMAT = 3
@@ -92,10 +94,33 @@ class Attempt:
         """The start time as a Unix timestamp."""
         return datetime.fromisoformat(self.started).timestamp()
 
-    def raw(self) -> dict[str, str]:
-        """Read the raw output, by file name."""
+    def raw(self) -> Raw:
+        """Return the raw output, by file name."""
         names = [name for name in self.files if name.startswith("raw/")]
-        return {Path(name).name: read_text(self.path / name) for name in names}
+        return _RawFiles(self.path, names)
+
+
+class _RawFiles(Mapping[str, str]):
+    """Reads a file when it is first looked up. Most parts of a report need only a few."""
+
+    def __init__(self, folder: Path, paths: Sequence[str]) -> None:
+        self._folder = folder
+        self._paths = {posixpath.basename(path): path for path in paths}
+        self._texts: dict[str, str] = {}
+
+    def __getitem__(self, name: str) -> str:
+        if name not in self._texts:
+            self._texts[name] = read_text(self._folder / self._paths[name])
+        return self._texts[name]
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._paths
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._paths)
+
+    def __len__(self) -> int:
+        return len(self._paths)
 
 
 class Store:
@@ -342,8 +367,10 @@ def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     for line in (folder / SUMS).read_text().splitlines():
         digest, name = line.split("  ", 1)
         listed[name] = digest
-    files = [path for path in folder.rglob("*") if not path.is_dir()]
-    present = {path.relative_to(folder).as_posix() for path in files}
+    present = set()
+    for parent, _, files in os.walk(folder):
+        parts = Path(parent).relative_to(folder).parts
+        present.update("/".join([*parts, name]) for name in files)
     present.discard(SUMS)
     changed = []
     for name, digest in listed.items():

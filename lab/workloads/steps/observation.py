@@ -14,7 +14,7 @@ from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import inside
 from lab.observe.engine import Engine
-from lab.observe.kubelet_log import parse_events
+from lab.observe.kubelet_log import RANKING, parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod
 from lab.observe.raw_lines import JsonFile, RawLine
@@ -418,7 +418,7 @@ def _format_quantity(quantity: str) -> str:
 def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
     """Return the first ranking and its source."""
     name, text = log
-    for event in parse_events(text):
+    for event in parse_events(text, marks=[RANKING]):
         if event.kind == "ranked":
             pods = tuple(strip_namespace(pod) for pod in event.pods)
             return pods, f"{name}:{event.line}"
