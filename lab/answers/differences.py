@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from lab.answers.documents import Answer, Answers, Request, Source
 from lab.answers.paths import ABSENT, PathDifference, compare_paths
+from lab.core.frozen import frozen
 from lab.core.model import JSON
 
 ACCEPTED = "accepted"
@@ -47,7 +47,7 @@ class Timing(enum.Enum):
     """It shows when the lab looked, as does the state of a container that keeps crashing."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Difference:
     """A path at which two answers differ. ``file`` is the raw file of the second one."""
 

@@ -7,11 +7,11 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.answers.noise import mask_generated_name, remove_node_noise, remove_noise
 from lab.claims.judge import MALFORMED
+from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.stages import dry_run
 from lab.stages.common.admission import ADMISSION_PREFIX, list_reasons, list_warnings
@@ -39,7 +39,7 @@ class Request(NamedTuple):
     moment: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Answer:
     """What one version returned, without noise. ``file`` is the raw file, and may end with a line number."""
 
@@ -47,7 +47,7 @@ class Answer:
     file: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Answers:
     """The answers of an attempt, and the raw files that should have had some but cannot be read."""
 

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TypeAlias
 
 from lab.claims.language import Claim, list_expressions
+from lab.core.frozen import frozen
 from lab.stages.common.declarations import Choices, Each, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Read:
     """The value ``name`` of an ``owner``. ``step``, ``pod`` and ``container`` are None if they may be any."""
 
@@ -40,7 +41,7 @@ class Read:
         return self
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class _Part:
     """A record or collection of the view."""
 
@@ -48,7 +49,7 @@ class _Part:
     place: Read
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class _List:
     """A list that the claim builds."""
 

@@ -6,11 +6,11 @@ import os
 import re
 import shlex
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 from lab.cli.commas import is_version
 from lab.cli.installed import format_program
+from lab.core.frozen import frozen
 from lab.core.model import UsageError
 
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
@@ -31,7 +31,7 @@ _KINDS = {
 """The kinds of workloads, with kubectl's short names."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CommandLine:
     """A subcommand and its arguments. ``value_options`` are all of its options that take a value."""
 

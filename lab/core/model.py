@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.core.frozen import frozen
+
 JSON = dict[str, Any]
 Raw = Mapping[str, str]
 """The raw output of an attempt, by file name."""
@@ -183,7 +185,7 @@ class Gate:
         return f"{self.name}={value}{suffix}"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Cell:
     """One configuration under test: a distribution, a version and feature gates.
 
@@ -293,7 +295,7 @@ class Extended(dict[str, Any]):
         return self.extras[key]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Judgement:
     """One claim judged against one attempt. A ``warning`` is also the start of the ``reason``."""
 
@@ -304,7 +306,7 @@ class Judgement:
     warning: str = ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Environment:
     """The environment of an attempt. Facts that could not be read are omitted.
 
@@ -334,7 +336,7 @@ class Environment:
         return cls(must_agree=dict(data["must_agree"]), shown=dict(data["shown"]))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Stamp:
     """The inputs of an attempt. ``inputs`` maps an input's name to its sha256 or its JSON value.
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.manifest.descriptions import explain_description
 from lab.manifest.json_values import read_json, replace_lone_surrogates
@@ -92,7 +93,7 @@ class SourceText:
         return SourceText(text, self.line(line), self.exact, self.strict)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Problem:
     """A read error. It is ``harmless`` if it hides no pod, and then only reported."""
 

@@ -10,6 +10,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
+from lab.core.frozen import frozen
 from lab.core.model import DiskFull
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 
@@ -40,7 +41,7 @@ class NodeOptions:
         return {"vcpus": str(self.vcpus), "memory_class": f"{self.memory_mib} MiB", "swap": swap}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class SchedulerTimes:
     """How long the threads of a local node have run on this machine's CPUs, and how long they have waited for one."""
 
@@ -48,7 +49,7 @@ class SchedulerTimes:
     waited_s: float
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Node:
     """A machine reachable over SSH. If it is still booting, the first command blocks.
 
@@ -83,7 +84,7 @@ class Node:
             raise DiskFull(cause)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class NodeRecord:
     """An entry of `lab nodes`. ``state`` is for display; ``is_left_over`` means that `lab gc` deletes the node."""
 

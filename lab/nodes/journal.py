@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from lab.core.frozen import frozen
 from lab.core.model import NodeFault
 from lab.nodes.host import Command, Completed, Host
 
@@ -18,7 +17,7 @@ class UnreadableJournal(NodeFault):
     """journalctl does not show the entries of a node."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class JournalPosition:
     """An entry of the journal: its cursor, and its text as :func:`read_after` would return it."""
 

@@ -6,9 +6,10 @@ import functools
 import json
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 
+from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.manifest.workloads import Object, list_mappings
 from lab.rules import messages
@@ -35,7 +36,7 @@ class Hook(StrEnum):
 _FAILED_HOOKS = {"FailedPostStartHook": Hook.POST_START, "FailedPreStopHook": Hook.PRE_STOP}
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ApiEvent:
     """An Event about a pod, or about its ``container``. It stands for ``count`` repetitions, the last at ``time``."""
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import functools
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
+from lab.core.frozen import frozen
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
@@ -20,7 +20,7 @@ CONFIG_HASH = "kubernetes.io/config.hash"
 """The annotation of a mirror pod that holds the UID of its static pod."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Container:
     """A container of the spec. ``path`` leads to its status in the pod's JSON, and is empty until it has one."""
 
@@ -37,7 +37,7 @@ class Container:
         return terminated.message if terminated and self.kind == INIT else ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ListedPod:
     """A stored pod. ``uid`` is the kubelet's; ``item`` is the undecoded object."""
 

@@ -18,6 +18,8 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from lab.core.frozen import frozen
+
 JsonPath: TypeAlias = tuple[str | int, ...]
 _DECODER = json.JSONDecoder()
 _SEPARATORS = re.compile(r"[\s,:]*")
@@ -78,7 +80,7 @@ class JsonFile:
         return match.end() if match else offset
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class JsonField:
     """A value in a JSON file."""
 

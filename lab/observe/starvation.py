@@ -17,9 +17,10 @@ import enum
 import itertools
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from lab.core.formatting import count
+from lab.core.frozen import frozen
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
 from lab.observe.cpu_times import subtract_cpu_times
@@ -60,7 +61,7 @@ class Bottleneck(enum.Enum):
     """Nobody knows: samples are missing."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Starvation:
     """The evidence that a node was starved, or that ``unsampled_s`` of the period could hide it.
 
@@ -138,7 +139,7 @@ def to_unknown_part(starvation: Starvation | None) -> UnknownPart | None:
     return UnknownPart(f"is not known, because {starvation.describe()}", starvation.advise())
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class _Span:
     """The time between two samples. ``other_s`` is the CPU time of other work, without this machine's steal time."""
 
@@ -150,7 +151,7 @@ class _Span:
     stolen_s: float = 0.0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Waits:
     """Who waited for a CPU during an attempt, and when. Times are on the node's clock; ``pods`` are by UID.
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from lab.answers.differences import CLASS, OUTCOME, Impact
 from lab.answers.documents import Source
 from lab.core.formatting import group_pairs
+from lab.core.frozen import frozen
 from lab.report.diff import Quantity, format_points
 
 MAX_VALUE_CHARS = 110
@@ -46,7 +46,7 @@ class Change(Protocol):
 ChangeT = TypeVar("ChangeT", bound=Change)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Row(Generic[ChangeT]):
     """``pods`` have the values of the ``example``, and ``similar_pods`` have them with other numbers."""
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from lab.answers.differences import Difference, Impact, compare_answers, list_common
 from lab.answers.documents import read_answers
 from lab.core.formatting import count, group_pairs
+from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.report.analysis import format_value
@@ -27,7 +28,7 @@ SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Quantity:
     """One quantity on both sides. ``change`` is ``same``, ``slight``, ``changed``, or ``missing`` on one side."""
 
@@ -82,7 +83,7 @@ class Quantity:
         }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class EffectPair:
     """One effect on both sides."""
 
@@ -125,7 +126,7 @@ class ComparedAnswers:
     unreadable: list[str] = field(default_factory=list)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Diff:
     """The result of a comparison. ``rows`` has the values that the stages declare."""
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Mapping, Sequence, Set
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from pathlib import Path
 from typing import NamedTuple
 
 import pandas as pd
 
+from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
 from lab.observe.raw_lines import RawLine
@@ -47,7 +48,7 @@ class Description(NamedTuple):
     source: RawLine = ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CellResults:
     """One side's data points, units and effects for a cell."""
 
@@ -75,7 +76,7 @@ class CellResults:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Side:
     """One side of a diff. ``inputs`` are its environment facts and parameters, by the names of a published file."""
 

@@ -26,13 +26,13 @@ import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self
 
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
+from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
 from lab.results import reference
 
@@ -46,7 +46,7 @@ _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Attempt:
     """A sealed attempt with verified checksums. Times are ISO 8601, UTC."""
 
@@ -367,7 +367,7 @@ def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     for line in (folder / SUMS).read_text().splitlines():
         digest, name = line.split("  ", 1)
         listed[name] = digest
-    present = set()
+    present: set[str] = set()
     for parent, _, files in os.walk(folder):
         parts = Path(parent).relative_to(folder).parts
         present.update("/".join([*parts, name]) for name in files)

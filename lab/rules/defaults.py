@@ -14,10 +14,11 @@ import enum
 import functools
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from fractions import Fraction
 from typing import Any, Literal
 
+from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
 
@@ -38,7 +39,7 @@ class PodLevelDefaults(enum.Enum):
     AT_CREATE_WITHOUT_ZEROS = "the same, but a container's CPU or memory limit of 0 counts as unset: since 1.38"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Requirements:
     """Requests and limits of a container or pod, in cores and bytes. A zero quantity differs from an absent one."""
 
@@ -46,7 +47,7 @@ class Requirements:
     limits: ResourceList
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class PodResources:
     """The inputs of QoS classification. Ephemeral containers cannot have resources and are omitted.
 

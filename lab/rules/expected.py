@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
+from lab.core.frozen import frozen
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
@@ -22,7 +23,7 @@ Key = tuple[str, str]
 """A container (empty for the pod itself) and a file."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class NodeRules:
     """The properties of a node that affect the cgroup values of its pods.
 
@@ -41,7 +42,7 @@ class NodeRules:
         return self.kubelet_minor >= 32
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Branch:
     """A container in a :class:`PodTree`."""
 
@@ -50,7 +51,7 @@ class Branch:
     files: Files
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class PodTree:
     """The cgroups of a pod, computed or read. ``parent`` is the slice of its class, empty for none."""
 

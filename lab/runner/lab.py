@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from pathlib import Path
 
 from lab.claims import history
+from lab.core.frozen import frozen
 from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
 from lab.experiment import Experiment
@@ -27,7 +28,7 @@ from lab.stages.common.quiet import WaitBudget
 from lab.stages.common.real_images import mask_text
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Lab:
     """The experiment and the services needed to measure it."""
 

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 
+from lab.core.frozen import frozen
 from lab.core.model import ParseError, Raw, canonical_json
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.dry_runs import STAGE_NAME, read_pods
@@ -45,7 +46,7 @@ def collect(ctx: StageContext) -> None:
     ctx.save(FILE, "".join(lines))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DryRun:
     """The response to one pod: its QoS class if it was accepted, and otherwise the ``message``."""
 

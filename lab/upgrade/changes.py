@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 
 from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
+from lab.core.frozen import frozen
 from lab.report import diff
 from lab.report.sides import Key, build_attempt_side
 from lab.results.contrast import list_other_causes
@@ -28,7 +29,7 @@ MEASUREMENTS = 5
 measurements, and once in 512 pairs of five. The shipped experiments have about ten values that races decide."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Change:
     """A value or a path in the answers that differs from the earlier release. ``attempt`` is of the new version."""
 
@@ -60,7 +61,7 @@ class Change:
         return self.pair.before.cell, self.pair.now.cell, quantity.subject, tuple(sides)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Gap:
     """A stage of an experiment whose values have no answer."""
 

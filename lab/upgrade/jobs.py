@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum
 from pathlib import Path
 
 from lab.claims import language
+from lab.core.frozen import frozen
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.results.cached import CachedStores
 from lab.results.choice import choose
@@ -37,7 +38,7 @@ class Purpose(Enum):
     REPETITION = " (repetition {number})"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Job:
     """One experiment on one version. ``plan`` has the stages about which it claims something there."""
 
@@ -126,7 +127,7 @@ class Job:
         return len(cores.divide(cores.list_cores(), node.cpus, fitting, keeps_spare=False)) or 1
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Skipped:
     """An experiment that cannot run on a version. Its ``exit_code`` is 0 unless something is wrong with it."""
 

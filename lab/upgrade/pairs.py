@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
+from lab.core.frozen import frozen
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import KNOWN
@@ -15,7 +16,7 @@ REPETITIONS = Path("build/experiments/repetitions")
 """Among an experiment's own results, a repetition would replace the attempt that it checks, and its verdicts."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Pair:
     """One experiment on two versions."""
 

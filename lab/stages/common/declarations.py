@@ -37,6 +37,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
+from lab.core.frozen import frozen
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
@@ -53,7 +54,7 @@ NONE = "none"
 """The exported text of what is known to be empty. An empty cell is a missing value."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Each:
     """A mapping whose keys are ``names`` of some ``kind``, or a list if that is empty. None allows any key."""
 
@@ -62,7 +63,7 @@ class Each:
     names: Sequence[str] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Choices:
     """A list whose items are among the ``names`` of some ``kind``. A claim may compare them with no other text."""
 
@@ -78,7 +79,7 @@ class RecordShape(dict[str, "Shape"]):
         self.extras: set[str] = set()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Rule:
     """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
 
@@ -103,7 +104,7 @@ NOT_COMPARED = Rule(is_compared=False)
 """For what differs between any two runs, is not measured, or only summarises values that are compared."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Value:
     """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is its raw line.
 
@@ -134,7 +135,7 @@ class Value:
         return _join_words(self.owner, self.label)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Place:
     """Where the values of a record belong. Their quantities start with ``step`` and ``title``.
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Literal
+
+from lab.core.frozen import frozen
 
 Labels = Mapping[str, str]
 """Display labels by pod name, in display order."""
@@ -18,7 +19,7 @@ UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Measurement:
     """A number that varies between runs. Versions within ``tolerance`` of each other are shown as one range."""
 
@@ -33,7 +34,7 @@ class Measurement:
         return f"{text} {self.unit}".strip()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Entry:
     """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
 
@@ -71,7 +72,7 @@ class Entry:
         return self.measurement.unit == other.measurement.unit and distance <= tolerance
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Table:
     """One version's share of a table. ``index`` has the headers of the entries' ``row``.
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
+from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
@@ -62,7 +63,7 @@ class Validity(enum.Enum):
     INVALID = enum.auto()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class WindowResult:
     """The validity of a window, the reasons against it, and the steal time of a valid one."""
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from lab.core.frozen import frozen
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
@@ -18,7 +19,7 @@ from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Evicted, Repetition
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Victim:
     """A pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
 

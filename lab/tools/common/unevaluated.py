@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from lab.core.formatting import count, group_pairs, wrap
+from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
@@ -68,7 +69,7 @@ _INSTALLATIONS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Unevaluated:
     """A directory, file or object, and the command that gives the answer for it, if there is one."""
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.manifest.workloads import Workload, get_mapping
 from lab.tools.scan.gitlab.version import find_job_version
@@ -39,7 +38,7 @@ _LABELS: tuple[tuple[str, str, str], ...] = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Producer:
     """A tool that creates pods. ``detail`` is a name or version, ``where`` the place to change the pod."""
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from lab.core.frozen import frozen
 from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Probe
 from lab.observe.lines import filter_by_kind, parse_records
@@ -21,7 +21,7 @@ BACKGROUND_BYTES = 8 << 10
 """IPv6 discovery by other pods, and a few name lookups."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Traffic:
     """The TCP ports on which a container listens, and what its whole pod has accepted and received."""
 

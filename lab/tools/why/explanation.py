@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any
 
+from lab.core.frozen import frozen
 from lab.manifest.read import format_path
 from lab.rules.expected import Key, PodTree
 from lab.tools.why.advice import ResourceChange, describe_limits
@@ -15,7 +16,7 @@ DEFAULT_NODE_MEMORY = 4 << 30
 _NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class VersionAnswer:
     """The result for versions that agree. ``refused`` lists the reasons why their API servers reject the pod."""
 
@@ -52,7 +53,7 @@ class VersionAnswer:
         }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Explanation:
     """A pod's answers on a node with ``node_memory`` bytes, or the ``error`` that makes the pod unreadable."""
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar
 
+from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
 from lab.manifest.workloads import Object, get_mapping
@@ -35,7 +36,7 @@ MIN_PERIODS = 50
 SAME_TIME_S = 30
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class OomKill:
     """An OOM kill in a container's status."""
 
@@ -44,7 +45,7 @@ class OomKill:
     restarts: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class StartFailure:
     """The kubelet's newest event about why a pod does not start."""
 
@@ -52,7 +53,7 @@ class StartFailure:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class MissingPart:
     """A missing part of the report. ``permission`` is set if the request was forbidden."""
 
@@ -61,7 +62,7 @@ class MissingPart:
     permission: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CgroupComparison:
     """The cgroup of a running container, or of the pod if ``container`` is None."""
 
@@ -288,7 +289,7 @@ def _compare(
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Candidate:
     """A pod in the eviction order. Pods that tie share a ``position``; the first is 1."""
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from lab.core.formatting import count
+from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader, UnknownPart
@@ -36,7 +37,7 @@ from lab.workloads.steps.pod_events import (
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class NodeStatus:
     """The conditions of the node, and its ``capacity`` and ``allocatable`` resources."""
 
@@ -54,7 +55,7 @@ class NodeStatus:
         return self.locate("conditions", position, "status")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class PodSnapshot:
     """A pod after a step: its API object and its state on the node."""
 
@@ -103,7 +104,7 @@ def _find_container_starvation(containers: Mapping[str, StepContainer]) -> Starv
     return next((container.starvation for container in containers.values() if container.starvation), None)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class GonePod:
     """A pod that no longer exists after a step."""
 
@@ -111,7 +112,7 @@ class GonePod:
     events: PodEvents
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Snapshot:
     """The state after step ``number``, and the events since the previous one. What was not collected is None.
 
@@ -147,7 +148,7 @@ class Snapshot:
         return next((event.source for event in self.select(kind)), "")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CommandResult:
     """What the command of an ``exec`` step returned. ``cut`` names the streams that were too long to store."""
 
@@ -157,7 +158,7 @@ class CommandResult:
     cut: Sequence[str] = ()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class StepResult:
     """The result of a step. ``answer`` is ``accepted``, ``refused`` or None.
 
@@ -191,7 +192,7 @@ class StepResult:
         return f"{self.number}-{file}:1" if file in self.files else ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class StepResults:
     """The results of all steps by name, in execution order."""
 

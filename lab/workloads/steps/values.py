@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
+from lab.core.frozen import frozen
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
 from lab.observe.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
@@ -52,7 +53,7 @@ WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class MeasuredContainer:
     """A container after a step, and its state on the node."""
 
@@ -68,7 +69,7 @@ def _locate_hangs(step: StepResult) -> str:
     return step.locate("hangs.txt")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Eviction:
     """The kubelet's decision to evict a pod, and its position among those of the step."""
 

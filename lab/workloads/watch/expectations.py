@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import enum
 import math
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from lab.core.frozen import frozen
 from lab.manifest.numbers import read_integer
 from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in
 from lab.workloads.watch.helm_hooks import find_install_hook
@@ -37,7 +38,7 @@ class Peers(enum.Enum):
     """Each has its own name, and the second starts once the first is ready."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Expectations:
     """The default is a bare pod, of which nothing is expected."""
 

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
+from lab.core.frozen import frozen
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
 from lab.observe.events import Hook, Probe
 from lab.observe.starvation import Bottleneck, Starvation
@@ -129,7 +130,7 @@ _UP_TO_THE_PROGRAM = (
 """What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Indication:
     """A piece of evidence about a pod, or about its ``container``."""
 
@@ -146,7 +147,7 @@ class Indication:
     schedule: Schedule | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Assessment:
     """An outcome, the indications that decide it, and the ``reservations`` that qualify it."""
 

@@ -19,7 +19,8 @@ from __future__ import annotations
 import enum
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from lab.core.frozen import frozen
 
 MARGIN = 0.25
 WASTE = 1.5
@@ -73,7 +74,7 @@ class TrialOutcome(enum.Enum):
         return self in (TrialOutcome.SURVIVED, TrialOutcome.UNSETTLED)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Trial:
     """One round of one container. ``peak_mib`` is without the page cache; ``detail`` explains a bad outcome."""
 
@@ -103,7 +104,7 @@ class Basis(enum.Enum):
     LIMIT = enum.auto()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Need:
     """The memory that is enough."""
 
@@ -124,7 +125,7 @@ class Purpose(enum.Enum):
     """It is the answer if the container survives it."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class Wish:
     """The limit to test next, if the node and the LimitRanges allow it."""
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
 from lab.answers.differences import CLASS, OUTCOME, RESPONSE, Difference, Impact, compare_answers
 from lab.answers.documents import read_answers
 from lab.answers.subjects import join_subjects
+from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.core.version import Version
 from lab.results.reading import Reading
@@ -47,7 +47,7 @@ class _Entry(NamedTuple):
         return sides if difference.path in (RESPONSE, OUTCOME, CLASS) else f"{difference.path} is {sides}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen()
 class VersionDifferences:
     """The differences between each version and the next, and the raw files that could not be compared."""
 
