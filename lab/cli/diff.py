@@ -42,7 +42,7 @@ def diff(
     """Compare two versions, two sets of results, or results and published numbers."""
     from lab.cli.reader import open_results
     from lab.report import diff as comparison
-    from lab.report import diff_markdown, page
+    from lab.report import diff_markdown
     from lab.report.side_names import load_sides
     from lab.results.store import Store
     from lab.terminal.markdown import show_markdown
@@ -72,6 +72,9 @@ def diff(
     if output is None:
         show_markdown(text)
     elif output == "html":
+        # The page needs matplotlib, which takes longer to import than a diff takes.
+        from lab.report import page
+
         sys.stdout.write(page.render_markdown(differences.summarize(), text))
     else:
         sys.stdout.write(text)

@@ -89,7 +89,9 @@ class Experiment:
     renders_retired_rows: bool = False
     """Whether to substitute real images as releases up to 0.5.0 did, which also only serves that purpose."""
     _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """Every stored attempt is compared with the same pods, and rendering them took most of the time of a summary."""
+    """Every stored attempt is compared with the same pods, which are slow to render."""
+    stage_inputs: dict[Hashable, JSON] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """The same for what :meth:`lab.stages.common.contract.Stage.hash_inputs` has returned, by stage."""
 
     @classmethod
     def load(cls, folder: Path) -> Experiment:

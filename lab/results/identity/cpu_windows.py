@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from lab.claims.judge import MALFORMED
 from lab.core.model import LabError
 from lab.results.store import Attempt
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.observation import group_steal, is_complete
 from lab.stages.cpu.window import compute_steal_difference
+
+_UNEVEN: dict[tuple[Path, str], bool] = {}
+"""A command identifies each attempt several times, and a sealed one never changes."""
 
 
 def ran_out_of_tries(attempt: Attempt) -> bool:
@@ -22,6 +27,13 @@ def ran_out_of_tries(attempt: Attempt) -> bool:
 
 def had_uneven_steal(attempt: Attempt) -> bool:
     """Report whether all windows are valid, but the steal time differed between the pods."""
+    key = attempt.path, attempt.started
+    if key not in _UNEVEN:
+        _UNEVEN[key] = _find_uneven_steal(attempt)
+    return _UNEVEN[key]
+
+
+def _find_uneven_steal(attempt: Attempt) -> bool:
     try:
         shares = cpu.STAGE.parse(attempt.raw())
     except (LabError, *MALFORMED):

@@ -142,6 +142,11 @@ class Stage(Generic[ObservationT]):
 
     def hash_inputs(self, experiment: Experiment) -> dict[str, Any]:
         """Return the part of the stamp that follows from the experiment's files."""
+        if self not in experiment.stage_inputs:
+            experiment.stage_inputs[self] = self._hash_files(experiment)
+        return dict(experiment.stage_inputs[self])
+
+    def _hash_files(self, experiment: Experiment) -> dict[str, Any]:
         manifests = self.manifests(experiment)
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
         inputs |= self.list_settings(experiment)
