@@ -96,15 +96,15 @@ summary: .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)
 
 # The tests start `lab` hundreds of times. With PYTHONDONTWRITEBYTECODE, each start would compile it again.
-test: setup ## run all tests except those of `make e2e`; tests on real nodes use cached binaries or LAB_ARTIFACTS
+test: setup ## run every kind of test, with one case of each matrix; real nodes use cached binaries or LAB_ARTIFACTS
 	$(BIN)/python -m compileall -q lab
 	$(BIN)/pytest $(PARALLEL) $(PYTEST_FLAGS)
 
-test-fast: .venv/.tools ## run the tests that need no node
-	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node' $(PYTEST_FLAGS)
+test-fast: .venv/.tools ## run those of them that need no node
+	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node and not exhaustive' $(PYTEST_FLAGS)
 
-e2e: setup ## run the end-to-end tests: long scenarios, all stages, a killed run, a fake k3s, QEMU, API servers
-	$(BIN)/pytest -m 'e2e or scenario' $(PYTEST_FLAGS)
+e2e: setup ## run what `make test` leaves out: all cases, long scenarios, all stages, a fake k3s, QEMU, API servers
+	$(BIN)/pytest -m 'e2e or scenario or exhaustive or hypothesis' --hypothesis-profile=ci $(PYTEST_FLAGS)
 
 lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/ruff check .

@@ -16,7 +16,7 @@ import pytest
 from lab.kubernetes import download
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
-from tests.helpers import reaper
+from tests.helpers import reaper, selection
 from tests.helpers.engines import Engine, select_qemu
 from tests.helpers.waiting import Waiting
 
@@ -24,10 +24,12 @@ ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 NEWEST = "v1.37.1"
 NO_BINARIES = "no Kubernetes binaries"
+CORES = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 MOST_WORKERS = 4
-"""Tests on real nodes wait for much of their time, so it takes four workers to keep two cores busy."""
+NODE_SLOTS = max(1, CORES // 2)
+"""How many files may use real components at a time. A file boots at most two nodes at once."""
 WORKER_BYTES = 2 << 30
-"""The memory of a worker with its node and control plane. Four of them were seen to use 6 GiB."""
+"""The memory of a worker with its node and control plane."""
 
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
@@ -35,11 +37,13 @@ os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
 # A failed download is retried twice, without a pause.
 download.RETRY_DELAYS_S = (0, 0)
 
-# Results must not depend on machine load. `--hypothesis-profile=default` searches with fresh examples instead.
+# Results must not depend on machine load. `--hypothesis-profile=ci` tries five times as many examples, and
+# `--hypothesis-profile=default` as many fresh ones.
 hypothesis.settings.register_profile(
     "ci", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
-hypothesis.settings.load_profile("ci")
+hypothesis.settings.register_profile("quick", hypothesis.settings.get_profile("ci"), max_examples=20)
+hypothesis.settings.load_profile("quick")
 
 
 ARTIFACTS = Path(os.environ["LAB_ARTIFACTS"]).resolve() if os.environ.get("LAB_ARTIFACTS") else None
@@ -74,24 +78,37 @@ def pytest_sessionstart(session):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers():
-    """Return how many workers fit in the available memory."""
+    """Return a worker for each core and one that waits for a node, as far as they fit in the available memory."""
     fitting = psutil.virtual_memory().available // WORKER_BYTES
-    return max(1, min(fitting, MOST_WORKERS))
+    return max(1, min(fitting, CORES + 1, MOST_WORKERS))
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Mark the tests that start real components, which `make test-fast` leaves out, and run their files first.
+    """Mark the tests that start real components, which `make test-fast` leaves out, and the further cases of a matrix."""
+    for item in items:
+        if "artifacts" in item.fixturenames:
+            item.add_marker(pytest.mark.node)
+    for item in selection.list_further_cases(items):
+        item.add_marker(pytest.mark.exhaustive)
 
-    These tests are long. At the end of a parallel run, they would leave the other workers idle. The files with a test
-    that runs alone come last, because it waits until the other workers are idle.
-    """
-    node_tests = [item for item in items if "artifacts" in item.fixturenames]
-    for item in node_tests:
-        item.add_marker(pytest.mark.node)
-    node_files = {item.path for item in node_tests}
-    last_files = {item.path for item in items if item.get_closest_marker("alone")}
-    items.sort(key=lambda item: (item.path in last_files, item.path not in node_files))
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_finish(session):
+    """Order the tests that are left after the selection."""
+    session.items[:] = selection.order_files(session.items)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def node_slot(request, tmp_path_factory):
+    """Let a file with real components wait until the machine has cores for them. Scenarios mostly wait anyway."""
+    items = [item for item in request.session.items if item.path == request.path]
+    if not any(map(selection.needs_slot, items)):
+        yield
+        return
+    # The temporary folders of all workers have the same parent.
+    with selection.hold_slot(tmp_path_factory.getbasetemp().parent / "slots", NODE_SLOTS):
+        yield
 
 
 @pytest.hookimpl(wrapper=True)

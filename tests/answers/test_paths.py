@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from lab.answers.noise import remove_noise
 from lab.answers.paths import compare_paths
+from tests.helpers.selection import scale_examples
 
 WORDS = st.sampled_from(["a", "b", "1", "true", "absent", ""])
 VALUES = st.recursive(
@@ -15,7 +16,7 @@ VALUES = st.recursive(
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from(["name", "x"]), inner, max_size=2),
     max_leaves=6,
 )
-SEEDED = settings(derandomize=True, max_examples=300, deadline=None)
+SEEDED = settings(derandomize=True, max_examples=scale_examples(300), deadline=None)
 
 
 def compare(a, b):

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from lab.claims.language import parse_claims
 from lab.core.model import UsageError
+from tests.helpers.selection import scale_examples
 
 
 def body(name):
@@ -18,7 +19,7 @@ FIRST = f"```yaml\n{body('first')}```\n\n"
 CONTAINERS = [("", ""), ("", "> "), ("- item\n\n", "  "), ("1. a\n   - b\n\n", "     "), ("- item\n\n", "\t")]
 
 
-@settings(derandomize=True, max_examples=80, deadline=None)
+@settings(derandomize=True, max_examples=scale_examples(80), deadline=None)
 @given(
     containers=st.lists(st.sampled_from(CONTAINERS[:4]), max_size=2) | st.just(CONTAINERS[4:]),
     fence=st.sampled_from(["```", "~~~", "````"]),

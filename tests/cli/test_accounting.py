@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from lab.cli.main import main
 from tests.helpers.manifests import load_workloads
+from tests.helpers.selection import scale_examples
 
 
 def pod(name="web", metadata="", spec=""):
@@ -263,7 +264,7 @@ SUFFIXES = st.sampled_from([".yaml", ".YML", ".json", ".yaml.j2", ".tf", ".toml"
 WRAPPERS = st.sampled_from(["%s", "{{ if .a }}\n%s", "x = '''\n%s'''\n", "a: 1\n---\n%s", "[%s"])
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(
     st.lists(st.lists(DOCUMENTS, min_size=1, max_size=3), min_size=1, max_size=3),
     st.booleans(),

@@ -20,6 +20,7 @@ from lab.cli.main import main
 from lab.core.model import NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
+from tests.helpers.selection import scale_examples
 
 RUN = ["run", "--stages", "class", "--versions"]
 
@@ -78,7 +79,9 @@ def measured(experiment, node):
     return experiment.folder
 
 
-@settings(max_examples=50, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(
+    max_examples=scale_examples(50), suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(name=st.sampled_from(sorted(EDITS)), number=st.integers(1, 9), is_upgraded=st.booleans())
 def test_missing_and_the_summary_agree_after_any_edit(measured, capfd, name, number, is_upgraded):
     file, old, new, is_current = EDITS[name]

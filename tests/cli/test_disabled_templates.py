@@ -48,6 +48,7 @@ def pack(files):
     return data.getvalue()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("line", LINES)
 @pytest.mark.parametrize(
     "worker",

@@ -314,6 +314,7 @@ def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, mon
     assert "no change was confirmed" in read_closing(capfd)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("old", "new"),
     [

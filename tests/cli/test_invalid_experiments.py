@@ -15,6 +15,7 @@ from lab.core.model import EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM, POD
 from tests.cli.test_run_command import RUN
 from tests.conftest import ROOT
+from tests.helpers.selection import scale_examples
 
 RELEASED = ROOT / "tests/released"
 PLAN = ["plan", "--versions", "v1.37.1", "--provider", "local"]
@@ -46,6 +47,7 @@ def read_verdicts(capfd) -> list[dict[str, str]]:
     return json.loads(capfd.readouterr().out)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("files", "cause"),
     [
@@ -178,7 +180,12 @@ def test_plan_refuses_the_same_mistakes_where_they_matter(experiment, node, file
 WORDS = ["typo", '"typo"', "", "[]", "{}", "-1", "1e999", "null", "true", '"128MB"', "[[", "{{ x }}", "\0", "\n", "*a"]
 
 
-@settings(derandomize=True, max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    derandomize=True,
+    max_examples=scale_examples(60),
+    deadline=None,
+    suppress_health_check=[HealthCheck.function_scoped_fixture],
+)
 @given(name=st.sampled_from(["0.2.0-a", "0.2.0-c", "0.2.0-c-plain"]), random=st.randoms(use_true_random=True))
 def test_randomly_damaged_files_never_keep_the_results_closed(tmp_path, capfd, name, random):
     with tempfile.TemporaryDirectory(dir=tmp_path) as parent:

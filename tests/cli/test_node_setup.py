@@ -75,6 +75,7 @@ def list_differing_inputs(capfd):
     return json.loads(capfd.readouterr().out)["inputs_that_differ"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("older", OLDER_KERNELS)
 def test_two_builds_of_the_kernel_never_share_a_table(machine, node, capfd, older):
     machine.update(older)
@@ -112,6 +113,7 @@ def test_an_outdated_kernel_reuses_its_own_attempts(machine, node):
     assert node.count_nodes() == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("older", OLDER_KERNELS)
 def test_a_search_measures_an_attempt_of_another_kernel_again(machine, node, bisect, capfd, older):
     machine.update(older)
@@ -143,6 +145,7 @@ def test_an_attempt_without_the_services_that_it_needs_is_apart(machine, node, b
     assert APART not in read_summary()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", NODE_SOFTWARE)
 def test_other_software_shares_a_table_with_a_warning(machine, node, bisect, capfd, name):
     machine.update(engine="kvm", shown={name: "one"})

@@ -34,6 +34,7 @@ def list_settings(line):
     return [re.search(r"--set ([^; ]+)", entry["note"])[1] for entry in findings]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("line", LINES)
 @pytest.mark.parametrize(

@@ -94,6 +94,7 @@ def test_the_first_refusal_stops_the_run(cloud, capfd, path, status, message):
     assert read_output(capfd).count(message) == 1
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP])
 def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     # The firewall is never applied, so the cell waits and does not try SSH.

@@ -76,6 +76,7 @@ def test_a_fresh_clone_has_a_summary_that_says_whose_it_is(clone, capfd):
     assert "v1.37.1 (reference)" in lab(capfd, "diff", "1.36", "1.37", "-o", "markdown")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("engine", ["user-mode", "kvm"])
 @pytest.mark.parametrize("started", [BEFORE_THE_RELEASE, LATER])
 def test_the_users_falsified_claims_come_first(clone, capfd, engine, started):
@@ -134,6 +135,7 @@ def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, 
     assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("folder", "file"),
     [("results/_reference", "raw/pods.json"), ("results/_reference", "stamp.json"), ("results", "raw/pods.json")],
@@ -181,6 +183,7 @@ def test_junit_marks_every_test_of_the_reference(clone, capfd):
     assert REFERENCE_NOTE in outdated.get("message")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("refutes", [False, True])
 def test_only_the_users_attempts_can_fail_a_junit_report(clone, capfd, refutes):
     claim = "id: mine\nstage: class\ntitle: Mine\nwhen: minor > 0\npredict: minor > 0\nfalsify: minor < 0"
@@ -234,6 +237,7 @@ def test_the_retry_does_not_fill_a_failed_version_from_the_reference(experiment,
     assert "--missing" not in lab(capfd, *both, code=EXIT_NODE).partition("Next:")[2]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("version", ["v1.37.1", "v1.36.5"], ids=["in its place", "beside it"])
 def test_a_refused_add_changes_nothing(clone, capfd, version):
     measure("v1.37.1", started=BEFORE_THE_RELEASE)

@@ -26,6 +26,7 @@ def refuse(capfd, *arguments):
     return refusal, shlex.split(command)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("subcommand", ["run", "summary", "judge"])
 @pytest.mark.parametrize("is_reverted", [False, True])
 def test_the_command_measures_only_what_is_outdated(experiment, node, capfd, monkeypatch, subcommand, is_reverted):
@@ -65,6 +66,7 @@ def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
     assert "--versions v1.36.5,v1.37.1 " in refusal
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("provider", "ending"),
     [("host", "--provider host --host USER@ADDRESS"), ("qemu", "Move the older attempts to another results folder.")],
@@ -76,6 +78,7 @@ def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, end
     assert " ".join(refusal.replace("\\\n", "").split()).endswith(ending)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("provider", ["local", "digitalocean"])
 def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, provider):  # noqa: F811
     measure("v1.34.12", "cpu", facts={"provider": provider})

@@ -119,6 +119,7 @@ def generate_repository(rng):
     return planted
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize("seed", range(12))
 def test_rendering_loses_no_finding_and_invents_none(calls, seed):

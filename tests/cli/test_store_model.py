@@ -31,6 +31,7 @@ from lab.upgrade.jobs import plan_jobs
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT
 from tests.helpers.bundled_results import ship
+from tests.helpers.selection import scale_examples
 
 VERSIONS = ("v1.37.1", "v1.37.2")
 SHIPPED_RUN = "20261226T085727Z-3cb5"
@@ -345,6 +346,7 @@ def team_node(node, monkeypatch):
     return node
 
 
+@pytest.mark.hypothesis
 def test_no_attempt_is_lost_hidden_or_mixed(team_node, tmp_path, capfd):
     numbers = itertools.count()
 
@@ -352,5 +354,5 @@ def test_no_attempt_is_lost_hidden_or_mixed(team_node, tmp_path, capfd):
         return Team(Path(tmp_path / str(next(numbers))), team_node, capfd)
 
     # Shrinking would take many minutes.
-    limits = settings(max_examples=6, stateful_step_count=12, phases=[Phase.generate])
+    limits = settings(max_examples=scale_examples(6), stateful_step_count=12, phases=[Phase.generate])
     run_state_machine_as_test(create_team, settings=limits)

@@ -61,6 +61,7 @@ def test_the_same_results_pass(folder):
     assert check(folder) == EXIT_OK
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("reasons", [[], ["CLAIM.md was not committed"]])
 def test_an_added_attempt_fails(folder, reasons):
     store = Store(folder / "results")
@@ -68,6 +69,7 @@ def test_an_added_attempt_fails(folder, reasons):
     assert check(folder) == EXIT_FALSIFIED
 
 
+@pytest.mark.matrix
 def test_a_replaced_attempt_fails(folder, tmp_path):
     store = Store(folder / "results")
     attempt = store.attempts()[0]
@@ -77,12 +79,14 @@ def test_a_replaced_attempt_fails(folder, tmp_path):
     assert check(folder) == EXIT_FALSIFIED
 
 
+@pytest.mark.matrix
 def test_another_verdict_fails(folder, capfd):
     edit(folder / "CLAIM.md", r"(?m)^( *predict: [\"']?)(?=[a-z])", r"\1False and ")
     assert check(folder) == EXIT_FALSIFIED
     assert "verdict" in " ".join(capfd.readouterr().out.split())
 
 
+@pytest.mark.matrix
 def test_edited_inputs_fail(folder, capfd):
     with (folder / "manifests/cases.toml").open("a") as file:
         file.write("\n[kubelet]\nmaxPods = 7\n")
@@ -90,12 +94,14 @@ def test_edited_inputs_fail(folder, capfd):
     assert "inputs have changed" in " ".join(capfd.readouterr().out.split())
 
 
+@pytest.mark.matrix
 def test_an_invalid_experiment_cannot_be_verified(folder, capfd):
     (folder / "manifests/cases.toml").write_text("[")
     assert check(folder) == EXIT_FALSIFIED
     assert "cannot be verified" in " ".join(capfd.readouterr().out.split())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("release", [summary_check.__version__, "9.0.0"])
 @pytest.mark.parametrize(
     ("old", "new"), [("Our pods", "My pods"), (r"\Z", "More.\n"), (r"\n<!-- node lab .*\n", ""), (r"(?s).+", "Text.")]

@@ -29,6 +29,7 @@ def application_set(settings):
     return argo("ApplicationSet", f"template: {{spec: {{source: {{{SOURCE}}}}}}}, {settings}")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", ["", pytest.param("--render", marks=needs_kubectl)])
 @pytest.mark.parametrize("clone", [{}, ORIGIN])
 @pytest.mark.parametrize(

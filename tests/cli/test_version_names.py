@@ -70,6 +70,7 @@ def store_with_gates(folder, version, *gates):
     writer.seal()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("version", "names"),
     [
@@ -105,6 +106,7 @@ def test_the_folder_name_of_a_cell_still_selects_the_reference(lab, droplets):
     assert name_sides(lab, "upstream-v1.37.1", "v1.37.1") == "From v1.37.1 (reference) to v1.37.1+k3s1"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "name",
     [

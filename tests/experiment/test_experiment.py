@@ -27,6 +27,8 @@ from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT
 from tests.helpers.pod_strategies import pods
 from tests.helpers.raw import read_raw
+from tests.helpers.selection import scale_examples
+from tests.helpers.stored_files import find_files
 
 PAIRS = [("ctl-burstable", "emp-burstable"), ("ctl-guaranteed", "emp-guaranteed"), ("cpu-ctl", "cpu-emp")]
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
@@ -284,7 +286,7 @@ def test_a_resource_claim_is_kept_if_the_experiment_defines_it(folder):
     assert spec["containers"][0]["resources"] == {"claims": [{"name": "gpu"}]}
 
 
-@settings(max_examples=25)
+@settings(max_examples=scale_examples(25))
 @given(drawn=pods(), kind=st.sampled_from(["List", "PodList", ""]), as_json=st.booleans())
 def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "drawn"}, "spec": drawn.spec}
@@ -301,8 +303,8 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
         assert yaml.safe_load(Experiment.load(Path(folder)).render("drawn")) == expected
 
 
-STORED = sorted(ROOT.glob("experiments/*/results/_reference/*/*/*/stamp.json"))
-STORED += sorted(ROOT.glob("results/_reference/*/*/*/stamp.json"))
+STORED = find_files(ROOT, "experiments/*/results/_reference/*/*/*/stamp.json")
+STORED += find_files(ROOT, "results/_reference/*/*/*/stamp.json")
 
 
 def _has_retired_rows(attempt):
@@ -310,6 +312,7 @@ def _has_retired_rows(attempt):
     return any("api-token" in admission.effects for admission in admissions.values())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("folder", sorted({path.parents[5] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
     """The bundled ones must share a table with new attempts. Others may be results of earlier releases."""

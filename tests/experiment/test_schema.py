@@ -15,6 +15,7 @@ from lab.experiment import Experiment
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
 from tests.conftest import ROOT
+from tests.helpers.stored_files import find_files
 
 STEP = '[[steps]]\nname = "a"\n'
 
@@ -51,7 +52,10 @@ def test_plan_exits_with_2(tmp_path, capfd, text, message):
 
 
 VALUES = [0, -1, 1.5, float("nan"), True, "", "x", [], [1], ["x"], [{}], {}, {"x": {}}, datetime.date(2020, 1, 1)]
-FILES = [*ROOT.glob("experiments/*/manifests/cases.toml"), *ROOT.glob("tests/released/*/manifests/cases.toml")]
+FILES = [
+    *find_files(ROOT, "experiments/*/manifests/cases.toml"),
+    *find_files(ROOT, "tests/released/*/manifests/cases.toml"),
+]
 
 
 def iter_paths(value):
@@ -64,6 +68,7 @@ def iter_paths(value):
             yield (key, *rest)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("file", sorted(FILES), ids=lambda file: file.parents[1].name)
 def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
     original = tomllib.loads(file.read_text())

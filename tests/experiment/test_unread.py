@@ -7,6 +7,7 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from tests.helpers.captures import ROOT
+from tests.helpers.stored_files import find_files
 
 POD = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: app, image: app}]}}"
 
@@ -62,5 +63,5 @@ def test_the_error_about_missing_pods_names_what_was_skipped(tmp_path):
 
 
 def test_the_shipped_experiments_have_no_unread_entry():
-    folders = [ROOT, *(path.parent for path in ROOT.glob("experiments/*/CLAIM.md"))]
+    folders = [ROOT, *(path.parent for path in find_files(ROOT, "experiments/*/CLAIM.md"))]
     assert [text for folder in folders for text in Experiment.load(folder).warnings if "is not read" in text] == []

@@ -1,5 +1,6 @@
 """The attempts that come with the repository, without those that a run in this clone has added."""
 
+import functools
 import shutil
 
 from lab.results.reference import FOLDER, is_in_folder
@@ -11,6 +12,11 @@ LAST_RUN = "20261229T124508Z-15fe"
 
 
 def list_attempts():
+    return list(_load_attempts())
+
+
+@functools.cache
+def _load_attempts():
     attempts = [attempt for attempt in Store(ROOT / "results").attempts() if is_in_folder(attempt.path)]
     newest = max(attempt.run_id for attempt in attempts)
     assert newest == LAST_RUN, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'

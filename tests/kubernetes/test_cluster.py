@@ -129,12 +129,14 @@ def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, 
         assert list(pool.map(gates, cells)) == [[False, True], [True, False]]
 
 
+@pytest.mark.exhaustive
 def test_invalid_kubelet_settings_are_reported_with_the_kubelets_error(kubernetes, node_with):
     base_cell = cell(NEW)
     with node_with(kubernetes.prepare(base_cell, "local")) as node, pytest.raises(NodeError, match="reserv"):
         kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
 
 
+@pytest.mark.exhaustive
 def test_a_gate_reaches_every_component_and_a_misspelt_zero_value_is_refused(kubernetes, node_with):
     gated = cell(NEW, f"{FIX}=false")
     with node_with(kubernetes.prepare(gated, "local")) as node:

@@ -43,6 +43,7 @@ def test_kubectl_inherits_no_variables(tmp_path, monkeypatch):
     assert kubectl.call().stdout == "off,,,,kubectl\n"
 
 
+@pytest.mark.exhaustive
 def test_the_users_settings_do_not_affect_the_cluster(kubernetes, node_with, tmp_path, monkeypatch):
     cell = Cell(distro="upstream", version=NEWEST)
     (tmp_path / "kuberc").write_text(KUBERC)

@@ -87,6 +87,7 @@ def releases(cache, artifacts):
     return Releases(cache=cache, artifacts=artifacts, progress=print)
 
 
+@pytest.mark.matrix("v1.37.1")
 @pytest.mark.parametrize("version", [*KNOWN["upstream"], CANDIDATE])
 def test_the_api_server_has_locked_the_gates_of_the_table(releases, version):
     require_version(version)

@@ -125,6 +125,7 @@ def test_an_api_server_that_does_not_respond_is_a_fault():
         check.check_node(EXPERIMENT)
 
 
+@pytest.mark.exhaustive
 def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
     """Each fault lasts until the test repairs it, and the node passes the check again before the next one."""
     cell = cell_of("v1.37.1")

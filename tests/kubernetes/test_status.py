@@ -10,13 +10,14 @@ from hypothesis import strategies as st
 from lab.core.model import ParseError
 from lab.kubernetes.status import read_status
 from tests.conftest import ROOT
+from tests.helpers.stored_files import find_files
 
 CAPTURES = ROOT / "tests" / "data" / "captures" / "timeline"
 
 
 def load_pods():
     pods = []
-    for path in sorted(CAPTURES.glob("*-pods.json")):
+    for path in find_files(CAPTURES, "*-pods.json"):
         pods += json.loads(path.read_text())["items"]
     return pods
 

@@ -55,6 +55,7 @@ def test_installed_files_are_removed(host_provider, node, capsys):
     assert host_provider.list_nodes() == []
 
 
+@pytest.mark.exhaustive
 def test_a_host_with_kubernetes_is_rejected_until_the_labs_installation_is_removed(host_provider, node):
     with open_node(host_provider, keep=True) as ssh_node:
         install(ssh_node.host)
@@ -66,6 +67,7 @@ def test_a_host_with_kubernetes_is_rejected_until_the_labs_installation_is_remov
         pass
 
 
+@pytest.mark.exhaustive
 @pytest.mark.skipif(not shutil.which("ssh-agent"), reason="OpenSSH is not installed")
 def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypatch):
     (tmp_path / ".ssh").mkdir()

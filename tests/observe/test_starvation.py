@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from lab.core.model import ParseError
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from tests.helpers.load import format_load, sample_idle_node, sample_machine
+from tests.helpers.selection import scale_examples
 
 
 def read(records, **header):
@@ -96,7 +97,7 @@ def test_a_sample_without_a_time_is_refused():
         Waits.from_raw({LOAD_FILE: format_load([first | {"t": None}, *others])})
 
 
-@settings(derandomize=True, max_examples=150, deadline=None)
+@settings(derandomize=True, max_examples=scale_examples(150), deadline=None)
 @given(st.data())
 def test_damaged_samples_are_read_or_refused(data):
     text = format_load(sample_machine(0, 3) + sample_node(waited=0.6)[:4])

@@ -7,12 +7,13 @@ import pytest
 
 from lab.cli.main import main
 from tests.helpers.captures import ROOT
+from tests.helpers.stored_files import find_files
 
-MANUAL = sorted(ROOT.glob("docs/**/*.md"))
+MANUAL = find_files(ROOT, "docs/**/*.md")
 PAGES = [
     *MANUAL,
-    *ROOT.glob("*.md"),
-    *ROOT.glob("benchmarks/*.md"),
+    *find_files(ROOT, "*.md"),
+    *find_files(ROOT, "benchmarks/*.md"),
     ROOT / "experiments/README.md",
     ROOT / "tests/README.md",
 ]

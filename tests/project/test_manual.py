@@ -16,9 +16,10 @@ import pytest
 
 from tests.helpers import bundled_results
 from tests.helpers.captures import ROOT
+from tests.helpers.stored_files import find_files
 from tests.nodes import cloud
 
-PAGES = sorted(ROOT.glob("docs/**/*.md"))
+PAGES = find_files(ROOT, "docs/**/*.md")
 COMMAND_PAGES = [page for page in PAGES if page.read_text().startswith("# `lab ")]
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n(# ([\w/-]+\.\w+)\n.*?)^```", re.MULTILINE | re.DOTALL)
@@ -43,8 +44,8 @@ class Example(NamedTuple):
 
 def list_examples():
     examples = []
-    for page in PAGES:
-        name = page.relative_to(ROOT / "docs").as_posix()
+    for page in [*PAGES, ROOT / "README.md"]:
+        name = os.path.relpath(page, ROOT / "docs")
         examples += [Example(name, *match) for match in CONSOLE_BLOCK.findall(page.read_text())]
     return [example for example in examples if not example.needs_node]
 
@@ -62,7 +63,7 @@ def matches(shown, actual):
 def prepare_directory(example, tmp_path):
     """Return the clone, or a copy if the command writes files, reads those that its page shows, or reads results."""
     directory = tmp_path / "clone"
-    if example.arguments[0] == "diff":
+    if example.arguments[0] == "diff" and "--experiment" not in example.arguments:
         bundled_results.copy_experiment(directory)
         return directory
     if example.arguments[0] == "new":

@@ -8,6 +8,7 @@ import ast
 import pytest
 
 from tests.helpers.captures import ROOT
+from tests.helpers.stored_files import find_files
 
 PREDICATES = ("bool", "any", "all", "isinstance")
 
@@ -55,7 +56,7 @@ def test_each_form_is_recognized(source):
 @pytest.mark.parametrize("folder", ["lab", "benchmarks"])
 def test_a_line_does_one_thing(folder):
     faults = {}
-    for path in (ROOT / folder).rglob("*.py"):
+    for path in find_files(ROOT / folder, "**/*.py"):
         if found := find_faults(path.read_text()):
             faults[path.relative_to(ROOT).as_posix()] = found
     assert faults == {}

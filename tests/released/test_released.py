@@ -23,8 +23,9 @@ from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read_all
 from lab.results.store import Store
 from lab.stages import by_name
+from tests.helpers.stored_files import find_files
 
-RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/views.json"))
+RELEASES = sorted(path.parent for path in find_files(Path(__file__).parent, "*/views.json"))
 
 
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
@@ -69,12 +70,14 @@ def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
         assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 
 
+@pytest.mark.matrix
 def test_the_experiment_loads(folder, capfd):
     """Each folder has its own pods, claims and run records."""
     assert main(["summary", str(folder)]) == 0, capfd.readouterr()
     assert main(["plan", str(folder), "--versions", "v1.37.1", "--provider", "local"]) == 0, capfd.readouterr()
 
 
+@pytest.mark.matrix
 def test_an_untouched_folder_is_current(folder, capfd):
     assert main(["summary", str(folder)]) == 0
     assert "changed since" not in capfd.readouterr().err + (folder / "results/summary.md").read_text()

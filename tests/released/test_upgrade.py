@@ -92,6 +92,7 @@ def upgrade(clone):
     assert not run_shell("git stash list; git ls-files --unmerged", clone)
 
 
+@pytest.mark.matrix("0.9.0-committed")
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
 def test_the_documented_steps_keep_a_run(clone, use, capfd):
     own = store_full_run(clone)
@@ -124,6 +125,7 @@ def measure_instead_of_the_shipped(results):
     return (results / own.place).rename(results / shipped.place)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("use", ["", COMMIT], ids=["untracked", "committed"])
 def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
     folders = [clone / "experiments" / name / "results" for name in ("memory-qos", "startup-probe")]
@@ -145,6 +147,7 @@ def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
     assert not run_shell("git diff --name-only '@{upstream}' -- '*/_reference/*'", clone)
 
 
+@pytest.mark.exhaustive
 def test_the_documented_steps_neither_discard_nor_commit_a_draft(clone):
     drafts = ("CLAIM.md", "results/notes.md")
     for name in drafts:
@@ -156,6 +159,7 @@ def test_the_documented_steps_neither_discard_nor_commit_a_draft(clone):
     assert run_shell("git diff --name-only HEAD", clone).split() == list(drafts)
 
 
+@pytest.mark.exhaustive
 def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp_path, capfd):
     store_full_run(clone)
     shutil.copytree(clone / "results", tmp_path / "backup")

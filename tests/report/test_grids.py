@@ -209,6 +209,7 @@ def split_controls(grid, weight):
     return replace(grid, columns=columns)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("render", [summary.render, page.render], ids=["Markdown", "HTML"])
 def test_only_reports_about_the_article_show_its_yaml(readings, render):
     analysis = find(readings)

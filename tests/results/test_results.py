@@ -21,9 +21,11 @@ from lab.stages import by_name
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 from tests.helpers.git import Repository
+from tests.helpers.stored_files import find_files
 
 EXPERIMENTS = [
-    path.parent.parent for path in [ROOT / "results" / "summary.md", *ROOT.glob("experiments/*/results/summary.md")]
+    path.parent.parent
+    for path in [ROOT / "results" / "summary.md", *find_files(ROOT, "experiments/*/results/summary.md")]
 ]
 
 
@@ -39,6 +41,7 @@ def attempts(experiment) -> list[Attempt]:
     return stored
 
 
+@pytest.mark.matrix("swap")
 def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
     copy = tmp_path / experiment.name
     folders = ("manifests", "results") if experiment == ROOT else (".",)
@@ -51,6 +54,7 @@ def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_p
     assert "cannot verify" not in capfd.readouterr().err
 
 
+@pytest.mark.matrix("swap")
 def test_the_summary_opens_with_an_answer_and_one_table_of_all_versions(experiment, attempts):
     opening, _, rest = (experiment / "results/summary.md").read_text().partition("\n|")
     header = rest.splitlines()[0]
@@ -63,6 +67,7 @@ def test_the_summary_opens_with_an_answer_and_one_table_of_all_versions(experime
     assert "\n## Reference results" not in rest
 
 
+@pytest.mark.matrix("swap")
 def test_one_kernel_measured_the_reference(experiment, attempts):
     kernels = {attempt.environment.shown["kernel"] for attempt in attempts if attempt.is_reference}
     assert len(kernels) == 1
@@ -76,6 +81,7 @@ def test_the_manifest_of_the_survey_is_what_its_generator_writes():
     assert texts == {name: (folder / name).read_text() for name in texts}
 
 
+@pytest.mark.matrix("swap")
 def test_no_attempt_needs_git(experiment, attempts, tmp_path):
     here = history.read(experiment / "CLAIM.md")
     outside = history.read(Path(shutil.copy(here.path, tmp_path)))
@@ -129,11 +135,14 @@ def test_every_bundled_attempt_itself_proves_that_its_claims_are_older(bundled):
 STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/_reference/*/steps"))]
 
 
+@pytest.mark.matrix("grace-period")
 @pytest.mark.parametrize("folder", STEPS, ids=lambda folder: folder.name)
 def test_claims_about_steps_that_did_not_run_are_unknown(folder):
     """Truncate every attempt before each step, and check the claims about that step and later ones."""
     claims = history.read(folder / "CLAIM.md").claims
-    for attempt in Store(folder / "results").attempts(stage="steps"):
+    attempts = Store(folder / "results").attempts(stage="steps")
+    assert attempts
+    for attempt in attempts:
         raw = attempt.raw()
         names = [step["name"] for step in json.loads(raw["plan.json"])["steps"]]
         for number in range(1, len(names) + 1):

@@ -202,6 +202,7 @@ def test_every_key_is_classified():
     assert sorted([*EDITS, *EXEMPT]) == sorted(list_keys(CasesFile))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", EDITS)
 def test_an_edited_key_makes_an_attempt_outdated(tmp_path, key):
     assert list_differences(tmp_path, EDITS[key], by_name[EDITS[key].stage])

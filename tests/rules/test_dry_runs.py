@@ -95,6 +95,7 @@ def select_values(obj):
     return version, re.sub(r"kube-api-access-\w+", "", json.dumps(obj["spec"], sort_keys=True))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("kind", ["Deployment", "Pod"])
 @pytest.mark.parametrize(
     ("spellings", "dump", "separator"),
@@ -159,6 +160,7 @@ STORAGE = {"requests.storage": "5Gi"}
 PODS = {"pods": "3"}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("objects", "hard", "patterns"),
     [

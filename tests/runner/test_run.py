@@ -362,6 +362,7 @@ def test_cells_run_in_parallel_except_in_quiet_stages(lab, notes):
     assert set(verdicts(lab)) == {(cell, stage) for cell in (OLD, NEW) for stage in ("class", "kernel")}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("number", "removing", "code"),
     [

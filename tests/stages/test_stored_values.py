@@ -16,8 +16,9 @@ from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.declarations import Each
 from tests.conftest import ROOT
+from tests.helpers.stored_files import find_files
 
-FOLDERS = [ROOT, *sorted(path.parent for path in ROOT.glob("experiments/*/results"))]
+FOLDERS = [ROOT, *sorted(path.parent for path in find_files(ROOT, "experiments/*/results"))]
 each_folder = pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 OPTIONAL_NAMES = {"NetworkUnavailable"}
 """Only some network plugins set this condition."""
@@ -69,6 +70,7 @@ def list_spellings(value):
     return spellings
 
 
+@pytest.mark.matrix
 @each_folder
 def test_every_value_in_a_view_is_exported(folder):
     for stage, _, view, values in read_samples(folder):

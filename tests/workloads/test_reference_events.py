@@ -8,13 +8,14 @@ from lab.results.store import Store
 from lab.stages import by_name
 from lab.workloads.common.timeline import Kind, parse_time
 from tests.conftest import ROOT
+from tests.helpers.stored_files import find_files
 
 STARTS = (Kind.STARTED, Kind.RESTARTED)
 READINESS = (Kind.READY, Kind.UNREADY)
 
 
 def parse_all(stage):
-    for results in sorted(ROOT.glob("experiments/*/results")):
+    for results in find_files(ROOT, "experiments/*/results"):
         for attempt in Store(results).attempts(stage=stage):
             if attempt.is_reference:
                 yield f"{results.parent.name} {attempt.place}", by_name[stage].parse(attempt.raw())
@@ -62,6 +63,7 @@ def compare(status, containers, events):
             yield "running", True, starts.count(parse_time(running.started_at)) == 1
 
 
+@pytest.mark.matrix("watch")
 @pytest.mark.parametrize(
     ("list_pods", "expected"),
     [

@@ -142,6 +142,7 @@ def test_the_snapshot_is_preferred_and_the_mirror_is_the_fallback(tmp_path, monk
         assert messages == []
 
 
+@pytest.mark.matrix
 @pytest.mark.skipif(not shutil.which("apt-get"), reason="needs APT")
 @pytest.mark.parametrize(
     ("file", "faults"), [("/Release", [429]), ("/Release", [503, 502]), ("/Release", ["slow"]), ("/demo.deb", [403])]

@@ -25,6 +25,7 @@ from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import STEAL_DIFFERENCE
 from lab.tools.tryout.output import cgroups
 from tests.helpers.captures import EXPERIMENT, cell_of, claims
+from tests.helpers.selection import scale_examples
 from tests.stages.cpu.test_stage import CTL, EMP, load
 
 VERSION = "v1.37.1"
@@ -141,7 +142,7 @@ PATTERNS = st.one_of(
 )
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(
     pattern=PATTERNS,
     cores=st.tuples(st.floats(0.3, 1), st.floats(0.05, 1)),

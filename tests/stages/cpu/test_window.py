@@ -14,6 +14,7 @@ from lab.stages.common.contention import MachineLoad, compute_load
 from lab.stages.cpu import window as cpu_window
 from lab.stages.cpu.window import WindowUsage, find_problems, parse_window
 from tests.conftest import ROOT
+from tests.helpers.selection import scale_examples
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
 POD = "/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podaa.slice"
@@ -287,7 +288,7 @@ def test_malformed_snapshots_are_invalid(machine_load):
     assert parse_window(text, machine_load, PARAMS)[1] != ()
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(part=st.floats(0, 0.9999))
 def test_a_truncated_window_is_invalid(part):
     text, machine_load = make_files()
@@ -299,7 +300,7 @@ def test_a_truncated_window_is_invalid(part):
     assert problems != ()
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(text=st.text(max_size=200), machine_load=st.none() | st.text(max_size=50))
 def test_arbitrary_text_is_invalid_and_never_raises(text, machine_load):
     assert parse_window(text, machine_load, PARAMS)[1] != ()

@@ -9,6 +9,7 @@ from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.helm.switches import Switches
 from lab.tools.scan.templates import diagnose_chart
+from tests.helpers.selection import scale_examples
 
 VALUES = b"{up: true, down: false, mode: web, list: [], a: {b.c: false}, r: {limits: {cpu: 1}}}"
 PIECES = [
@@ -44,7 +45,7 @@ def test_the_switches_of_a_subchart_have_its_name_unless_the_parent_sets_them():
     assert Switches(Chart(Location("a.tgz", "a"), members)).list_all() == (r"db.a.b\.c=true",)
 
 
-@settings(max_examples=300, derandomize=True, deadline=None, database=None)
+@settings(max_examples=scale_examples(300), derandomize=True, deadline=None, database=None)
 @given(st.lists(st.lists(st.sampled_from(PIECES), max_size=25).map("".join), min_size=2, max_size=2))
 def test_any_text_is_read_and_every_block_keeps_its_line(texts):
     files = dict(zip(("main", "_helpers"), texts, strict=True))

@@ -5,6 +5,7 @@ from hypothesis import given, settings
 from lab.rules.cgroups import GUARANTEED
 from lab.rules.qos import Behaviour, classify
 from tests.helpers.pod_strategies import SHAPES, pods
+from tests.helpers.selection import scale_examples
 from tests.tools.scan.helper import findings
 
 BOTH = {"cpu": "2", "memory": "1Gi"}
@@ -40,7 +41,7 @@ def test_a_static_pod_is_fixed_in_its_file():
     assert "file on its node" in finding.fixes[0]
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=scale_examples(200), deadline=None)
 @given(pods(SHAPES))
 def test_every_affected_pod_gets_a_fix_that_keeps_its_exclusive_cpus(drawn):
     if drawn.spec.get("resources") is None:

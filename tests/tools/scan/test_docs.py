@@ -57,6 +57,7 @@ def read_job(system):
     return [command for command in commands if command.startswith("lab ")], report
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("system", ["GitLab", "GitHub"])
 @pytest.mark.parametrize(("block", "code"), [("null", 0), ("{}", 1), ("[", 2)], ids=["clean", "affected", "unreadable"])
 def test_a_ci_job_passes_only_without_findings_and_always_has_a_report(tmp_path, system, block, code):

@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.tools.scan.inputs import Scan
+from tests.helpers.selection import scale_examples
 
 POD = """\
 apiVersion: v1
@@ -427,7 +428,7 @@ FORMS = {
 }
 
 
-@settings(derandomize=True, deadline=None, max_examples=40)
+@settings(derandomize=True, deadline=None, max_examples=scale_examples(40))
 @given(TEMPLATES)
 def test_every_serialization_of_an_object_gives_the_same_result(template):
     value = {

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from lab.experiment.masking import Masker
 from lab.workloads.common.timeline import Evidence, Timeline
 from tests.helpers.raw import read_raw
+from tests.helpers.selection import scale_examples
 
 CAPTURES = {name: read_raw(f"tests/data/captures/{name}/raw") for name in ("watch", "life")}
 MESSAGES = sorted({item["message"] for raw in CAPTURES.values() for item in json.loads(raw["events-1.json"])["items"]})
@@ -35,7 +36,7 @@ def list_events(raw):
 
 
 @pytest.mark.parametrize("name", CAPTURES)
-@settings(max_examples=8)
+@settings(max_examples=scale_examples(8))
 @given(st.lists(values(), min_size=1, max_size=12))
 @example(["Liveness", "liveness", "probe", "failed", "error", "container", "Stopping", "PreStop", "rejected"])
 def test_a_secret_hides_no_event(name, secrets):

@@ -18,6 +18,7 @@ from lab.workloads.steps.snapshot import Journal
 from tests.conftest import ROOT
 from tests.helpers.captures import read_tables
 from tests.helpers.raw import decide, read_raw
+from tests.helpers.selection import scale_examples
 
 RAW = read_raw("tests/data/captures/timeline")
 TRUE = [
@@ -57,7 +58,7 @@ def test_the_report_has_the_events_and_the_kubelets_messages():
     assert re.search(r"grow: loop.*Deferred: Node didn't have", notes)
 
 
-@settings(derandomize=True, max_examples=12, deadline=None)
+@settings(derandomize=True, max_examples=scale_examples(12), deadline=None)
 @given(
     st.sets(st.sampled_from(["events.json", "lifecycle.log", "duration.txt", "node.json", "kernel.log"]), min_size=1)
 )

@@ -493,6 +493,7 @@ def generate_node(seed):
     return node, needs, bool(rule) or node_mib < 20000
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("seed", range(60))
 def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answer, seed):
     node, needs, is_bounded = generate_node(seed)
