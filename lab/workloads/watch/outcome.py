@@ -142,7 +142,7 @@ class Indication:
     needed_s: float | None = None
     """How long a watch has to last to decide it."""
     soonest_s: float | None = None
-    """How long it has to last for a first answer, if that comes before ``needed_s``."""
+    """How long it has to last for the next result of a probe, which can decide it before ``needed_s``."""
     starvation: Starvation | None = None
     schedule: Schedule | None = None
 
@@ -516,7 +516,7 @@ def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[
     def build(name: str, item: OpenProbe) -> Indication:
         started_s = pod.started_s or item.decided_s
         needed_s = item.decided_s - started_s
-        soonest_s = item.first_result_s and item.first_result_s - started_s
+        soonest_s = item.next_result_s and item.next_result_s - started_s
         return Indication(cause, name, item.probe, needed_s=needed_s, soonest_s=soonest_s, starvation=item.starvation)
 
     indications = []

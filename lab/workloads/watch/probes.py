@@ -85,8 +85,8 @@ class OpenProbe:
     since_s: float
     """When it last failed, or when it could first run."""
     decided_s: float
-    first_result_s: float | None = None
-    """When its first failure would show, if it may not have run yet."""
+    next_result_s: float | None = None
+    """When its next result would show, which can decide it sooner."""
     starvation: Starvation | None = None
     """The evidence that the node may have made it fail."""
 
@@ -146,14 +146,13 @@ def _find_last_failure(probe: Probe, events: Sequence[Event], since_s: float, li
 def _judge(probe: Probe, schedule: Schedule, state: ProbeState, since_s: float, life: Life) -> OpenProbe | None:
     """Return None if a failure after ``since_s`` would have shown: by its event, or else by the kubelet's reaction."""
     runs = schedule.threshold if life.has_dropped_events else 1
-    if life.end_s > since_s + schedule.compute_time_s(runs):
+    next_result_s = since_s + schedule.compute_time_s(runs)
+    if life.end_s > next_result_s:
         return None
     is_recent = life.end_s <= since_s + max(schedule.period_s, schedule.timeout_s) + LAG_S
     if state is ProbeState.FAILING and not is_recent:
         state = ProbeState.UNCLEAR
-    result_s = since_s + schedule.compute_time_s(1)
-    if state is ProbeState.NOT_SEEN and life.end_s > result_s:
+    if state is ProbeState.NOT_SEEN and life.end_s > since_s + schedule.compute_time_s(1):
         state = ProbeState.UNREPORTED
     decided_s = since_s + schedule.compute_time_s(schedule.threshold)
-    first_result_s = result_s if state is ProbeState.NOT_SEEN else None
-    return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s, first_result_s=first_result_s)
+    return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s, next_result_s=next_result_s)

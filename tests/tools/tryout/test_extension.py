@@ -17,7 +17,7 @@ from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import Outcome, decide
 from lab.workloads.watch.parser import preview
-from lab.workloads.watch.probes import OpenProbe, ProbeState
+from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
 from lab.workloads.watch.wording import describe_outcome
 from tests.helpers.load import starve
 from tests.helpers.raw import edit_pod, read_raw
@@ -81,6 +81,19 @@ def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
     assert not extension.is_pending(pod, decide(pod))
     assert extension.is_pending(hung, decide(hung))
     assert "the liveness probe of container app is failing" in describe_outcome(hung)
+
+
+def test_a_failing_liveness_probe_is_awaited_although_its_kill_would_come_after_the_limit():
+    """A high failureThreshold often stands in for a startup probe, so the next result may be a pass."""
+    pod = WATCHED["ready-1"]
+    spec = {"livenessProbe": {"tcpSocket": {"port": 80}, "failureThreshold": 30}}
+    failure = Event(kind=Kind.PROBE_FAILED, time_s=END_S - 1, pod="", uid="", probe=Probe.LIVENESS)
+    life = Life(started_s=pod.started_s, ready_s=pod.started_s, end_s=END_S, has_dropped_events=False)
+    container = replace(pod.containers["app"], open_probes=find_open_probes(spec, [failure], life))
+    failing = replace(pod, containers={"app": container})
+
+    assert decide(failing).indications[0].needed_s > extension.LIMIT_S
+    assert extension.is_pending(failing, decide(failing))
 
 
 def write_rounds(*starts_s, end="no resources are starved"):
