@@ -17,6 +17,7 @@ from lab.results.identity import node_setup, revisions
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
+from tests.helpers import bundled_results
 
 RUN = ["run", "--stages", "class", "--versions"]
 BOTH = "v1.37.8,v1.37.9"
@@ -162,7 +163,7 @@ def test_other_software_shares_a_table_with_a_warning(machine, node, bisect, cap
 
 
 def test_every_recorded_fact_separates_or_warns_or_is_under_test():
-    for attempt in Store(ROOT / "results").attempts():
+    for attempt in bundled_results.list_attempts():
         assert attempt.environment.shown.keys() <= {*NODE_SOFTWARE, *UNDER_TEST}
 
 

@@ -27,7 +27,7 @@ done
 exec {qemu} "$@"
 """
 EMULATOR_SLOWDOWN = 8
-"""Beside a second emulated node, deleting five pods took four times the lab's limit."""
+"""Beside a second emulated node, deleting five pods takes four times the lab's limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""A node that many tests share, and a fake SSH server for tests that need no node."""
+"""A node that the tests of a file share, and a fake SSH server for tests that need no node."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ def provider(cache, artifacts):
     return LocalProvider(cache, artifacts, NodeOptions(memory_mib=1024, swap_mib=64), print)
 
 
-@pytest.fixture(scope="session")
-def node(provider):
+@pytest.fixture(scope="module")
+def node(provider, node_slot):
     with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
         shared_node.set_up()
         yield shared_node

@@ -173,6 +173,9 @@ lab diff v1.36.5 v1.37.1 --experiment experiments/survey
 lab run --versions v1.34.12,v1.37.1 --stages class,kernel --missing --provider local
 lab scan --helm shop -f production.yaml
 """
+RELEASE_0_11_0 = """\
+lab diff v1.37.1 v1.38.0-rc.0 --experiment experiments/survey --verbose
+"""
 DOCUMENTED = (
     RELEASE_0_1_0_A
     + RELEASE_0_1_0_B
@@ -182,6 +185,7 @@ DOCUMENTED = (
     + RELEASE_0_8_0
     + RELEASE_0_9_0
     + RELEASE_0_10_0
+    + RELEASE_0_11_0
 )
 GONE = """\
 lab demo

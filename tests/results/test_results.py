@@ -29,7 +29,7 @@ EXPERIMENTS = [
 ]
 
 
-@pytest.fixture(scope="module", params=EXPERIMENTS, ids=lambda folder: folder.name)
+@pytest.fixture(scope="module", params=EXPERIMENTS, ids=lambda folder: "bundled" if folder == ROOT else folder.name)
 def experiment(request) -> Path:
     return request.param
 
@@ -41,7 +41,7 @@ def attempts(experiment) -> list[Attempt]:
     return stored
 
 
-@pytest.mark.matrix("swap")
+@pytest.mark.matrix("bundled", "swap")
 def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
     copy = tmp_path / experiment.name
     folders = ("manifests", "results") if experiment == ROOT else (".",)

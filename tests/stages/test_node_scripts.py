@@ -24,6 +24,7 @@ from lab.nodes.host import Deadline, wait_until
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules import cgroups
 from lab.stages import by_name
+from tests.helpers.stored_files import find_files
 from tests.stages.node_programs import BURSTABLE, ESCAPED, NAMES, NO_PROCESS, SCRIPTS, UID
 
 
@@ -34,7 +35,7 @@ def test_every_script_that_a_stage_names_exists():
 
 
 def test_the_scripts_import_only_the_standard_library_and_each_other():
-    for path in SCRIPTS.glob("*.py"):
+    for path in find_files(SCRIPTS, "*.py"):
         lines = [line.split() for line in path.read_text().splitlines() if line.startswith(("import ", "from "))]
         imported = {tokens[1].split(".")[0] for tokens in lines}
         assert imported - set(NAMES) <= sys.stdlib_module_names, path.name
