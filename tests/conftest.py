@@ -13,6 +13,7 @@ import platformdirs
 import psutil
 import pytest
 
+from lab.core import model
 from lab.kubernetes import download
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
@@ -168,6 +169,12 @@ def ignore_starvation(request, monkeypatch):
 def forget_release_servers():
     """A test's server may get the port of one that an earlier test could not reach."""
     download.FIRST_CONTACTS.clear()
+
+
+@pytest.fixture(autouse=True)
+def forget_secrets(monkeypatch):
+    """A test's token can be an ordinary word, which would be masked in the output of later tests."""
+    monkeypatch.setattr(model, "_secrets", set(model._secrets))
 
 
 @pytest.fixture(scope="module")

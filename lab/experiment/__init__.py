@@ -91,7 +91,7 @@ class Experiment:
     _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Every stored attempt is compared with the same pods, which are slow to render."""
     stage_inputs: dict[Hashable, JSON] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """The same for what :meth:`lab.stages.common.contract.Stage.hash_inputs` has returned, by stage."""
+    """The same for the digests of the pods and settings, by stage."""
 
     @classmethod
     def load(cls, folder: Path) -> Experiment:

@@ -1,4 +1,4 @@
-"""Where a value stands in the raw output.
+r"""Where a value stands in the raw output.
 
 Counting the lines of a JSON document takes longer than all other parsing, and few reports show them. So a parser only
 notes the path of a value, and ``str`` finds its line:

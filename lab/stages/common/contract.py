@@ -143,10 +143,13 @@ class Stage(Generic[ObservationT]):
     def hash_inputs(self, experiment: Experiment) -> dict[str, Any]:
         """Return the part of the stamp that follows from the experiment's files."""
         if self not in experiment.stage_inputs:
-            experiment.stage_inputs[self] = self._hash_files(experiment)
-        return dict(experiment.stage_inputs[self])
+            experiment.stage_inputs[self] = self._hash_loaded_files(experiment)
+        inputs = dict(experiment.stage_inputs[self])
+        if program := experiment.program:
+            inputs[f"program/{program.name}"] = program.digest()
+        return inputs
 
-    def _hash_files(self, experiment: Experiment) -> dict[str, Any]:
+    def _hash_loaded_files(self, experiment: Experiment) -> dict[str, Any]:
         manifests = self.manifests(experiment)
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
         inputs |= self.list_settings(experiment)
@@ -156,8 +159,6 @@ class Stage(Generic[ObservationT]):
             inputs["kernel_parameters"] = " ".join(parameters)
         if experiment.node.contention:
             inputs["contention"] = True
-        if program := experiment.program:
-            inputs[f"program/{program.name}"] = program.digest()
         return inputs
 
     def list_settings(self, experiment: Experiment) -> dict[str, Any]:

@@ -52,7 +52,7 @@ def test_an_upgrade_reports_the_recreated_pods():
 
 
 def test_a_missing_raw_file_affects_only_its_own_step():
-    raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
+    raw = dict(Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw())
     del raw["2-kernel.log"]
     views = steps.STAGE.view(steps.parse(raw))["steps"]
 
@@ -60,7 +60,7 @@ def test_a_missing_raw_file_affects_only_its_own_step():
 
 
 def test_a_step_that_did_not_run_has_no_api_response():
-    raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
+    raw = dict(Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw())
     del raw["2-answer.json"]
 
     assert [step["message"] is None for step in steps.STAGE.view(steps.parse(raw))["steps"].values()][:3] == [
@@ -166,7 +166,7 @@ def test_no_kubelet_is_ever_newer_than_its_api_server(path, order):
 
 def test_the_table_names_the_component_that_was_upgraded():
     folder = ROOT / "experiments" / "old-kubelet"
-    raw = Store(folder / "results").attempts(stage="steps")[-1].raw()
+    raw = dict(Store(folder / "results").attempts(stage="steps")[-1].raw())
     raw["plan.json"] = raw["plan.json"].replace('"old"', '"start"')
 
     assert "| API server v1.37.1 |" in upgrade.format_upgrade_table(steps.parse(raw), {})
