@@ -137,6 +137,7 @@ def test_two_real_runs_of_a_crashing_pod_have_no_certain_difference():
     assert [entry for entry in found if not entry.is_timed] == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("experiment", "stage", "old", "new", "path", "value"),
     [

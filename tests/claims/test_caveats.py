@@ -118,6 +118,7 @@ def test_a_row_has_to_say_what_it_decides():
     assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_a_row_warns_about_its_values_with_a_remedy(warn, name):
     expression, pod = EXAMPLES[name]

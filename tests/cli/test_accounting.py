@@ -161,6 +161,7 @@ UNEVALUATED = {
 }  # fmt: skip
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", UNEVALUATED)
 def test_objects_that_may_create_pods_are_reported_with_a_command(name):
     files, command = UNEVALUATED[name]

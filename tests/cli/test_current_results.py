@@ -99,6 +99,7 @@ def test_missing_and_the_summary_agree_after_any_edit(measured, capfd, name, num
     assert is_reused == (is_current and (not is_upgraded or file == "CLAIM.md"))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "old", "new", "change"),
     [

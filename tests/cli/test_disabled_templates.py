@@ -157,6 +157,7 @@ def test_a_file_that_a_chart_reads_belongs_to_it(calls, reader):
     assert run("why . --render")[0] == 0
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("redirect", ["-f - <on.yaml", "-f /dev/stdin <on.yaml", "-f <(cat on.yaml)"])
 def test_piped_values_reach_helm_for_every_version_and_chart(calls, tmp_path, redirect):
     template = only_if(".Values.worker", AFFECTED) + "# Capabilities\n"

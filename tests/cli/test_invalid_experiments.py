@@ -106,6 +106,7 @@ def test_a_named_pipe_is_reported_and_not_read(folder, capfd):
 OTHER = CLAIM.replace("is-burstable", "other")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("text", "judged"),
     [

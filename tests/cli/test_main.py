@@ -71,6 +71,7 @@ def results(tmp_path):
     return shutil.copytree(ROOT / "results", tmp_path / "results")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("args", "keys"),
     [

@@ -17,6 +17,7 @@ def write_nested(root, text=AFFECTED):
     write({f"team/web/{K}": "{namespace: x, resources: [web.yaml]}"})
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "root",
     [

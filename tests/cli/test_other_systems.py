@@ -21,6 +21,7 @@ def windows(tmp_path):
     return partial(run_lab, "windows", cwd=tmp_path)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("args", "expected"),
     [

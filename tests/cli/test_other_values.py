@@ -63,6 +63,7 @@ def test_a_finding_has_the_few_values_that_produce_it(line, condition, block, se
     assert run("scan --helm app -f own.yaml --strict")[0] == 0
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("line", LINES)
 @pytest.mark.parametrize(
@@ -114,6 +115,7 @@ def test_only_scan_tries_other_values(calls):
     assert list_settings("scan . --render") == ["extra=true"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("worker", "budget"), [("REFUSED\n", MAX_SEARCHES), (AFFECTED, MAX_SEARCHES + MAX_REDUCTIONS)])
 def test_the_renderings_of_a_chart_are_limited(calls, worker, budget):
     names = [f"switch{number}x" for number in range(16)]
@@ -178,6 +180,7 @@ def test_a_search_generates_no_keys(calls):
     assert "genPrivateKey" in Path("app/templates/keys.yaml").read_text()
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("line", LINES)
 @pytest.mark.parametrize(("refused", "settings"), [("other.first", ["extra=true"]), ("extra", [])])

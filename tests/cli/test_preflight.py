@@ -84,6 +84,7 @@ def test_a_run_stops_at_problems_that_doctor_reports(tmp_path, cloud, monkeypatc
     assert not (tmp_path / "cache" / "programs").exists()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("path", "status", "message"), [("droplets", 422, "422: as planned"), ("firewalls", 403, "scope firewall:create")]
 )

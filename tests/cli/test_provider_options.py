@@ -67,6 +67,7 @@ def test_another_provider_refuses_the_flag(lab):
     assert "--size has no effect with provider local: remove it, or use --provider digitalocean or servers" in output
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("subcommand", ["run", "try", "bisect", "doctor"])
 def test_a_shared_flag_has_the_help_of_each_provider(lab, subcommand):
     _, output = lab(f"{subcommand} --help")

@@ -270,6 +270,7 @@ REMOTE = {
 }
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize("files", REMOTE.values(), ids=REMOTE)
 def test_nothing_is_fetched_that_kubectl_would_fetch(server, files):

@@ -38,6 +38,7 @@ def list_commands(line):
     return [entry["command"] for entry in run_json(line)["not_evaluated"]]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("templates", "note"),
     [

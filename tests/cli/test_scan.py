@@ -552,6 +552,7 @@ def test_after_the_cure_a_runner_is_unaffected(cluster, capsys):
     assert "lab cure" not in capsys.readouterr().out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("version", ["1.33", "1.36", "1.37"])
 def test_exported_pods_get_the_same_result_as_live_pods(cluster, run, tmp_path, version):
     pods = [
@@ -595,6 +596,7 @@ def test_advice_for_an_exported_pod(run, tmp_path, labels, phase, argv, text):
     assert text in " ".join(run("x.json", *argv)[1].split())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("container", "namespace", "affected"),
     [

@@ -68,6 +68,7 @@ def test_the_same_name_in_another_namespace_is_another_object():
     assert list_results() == [("base/a.yaml", 5, "warning"), ("base/b.yaml", 5, "error")]
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize(
     ("entry", "patch", "place"),

@@ -57,6 +57,7 @@ def folder(request, tmp_path, monkeypatch) -> Path:
     return folder
 
 
+@pytest.mark.matrix
 def test_the_same_results_pass(folder):
     assert check(folder) == EXIT_OK
 
@@ -122,6 +123,7 @@ def test_the_digest_of_the_results_never_changes(tmp_path):
     assert "results 49c657078fc2bfeb," in (folder / "results/summary.md").read_text()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("release", [summary_check.__version__, "9.0.0"])
 def test_the_check_names_what_differs(tmp_path, capfd, release):
     folder = copy_experiment("0.4.0-logs", tmp_path)

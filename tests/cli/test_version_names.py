@@ -152,6 +152,7 @@ def test_bisect_searches_the_releases_of_k3s_once_each(lab, droplets, node, tmp_
     assert "compare/v1.37.9...v1.37.10\n" in lab(*bisect)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("version", ["v1.37.1+k3s1", "v1.38.0-rc1", "v1.38.0-rc1+k3s1"])
 def test_a_release_of_k3s_is_refused_before_an_upstream_node_starts(lab, node, version):
     measured = node.count_nodes()
@@ -159,6 +160,7 @@ def test_a_release_of_k3s_is_refused_before_an_upstream_node_starts(lab, node, v
     assert node.count_nodes() == measured
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("upstream", ["v1.37.1", "1.37.1", "1.37"])
 def test_a_release_of_k3s_is_not_compared_with_itself(lab, experiment, upstream):
     store_with_gates(experiment.folder, "v1.37.1")
@@ -200,6 +202,7 @@ def test_a_folder_does_not_compare_an_attempt_with_its_copy_in_a_part_of_it(lab,
     assert {cell for row in answer["values"] for cell in row["cells"]} == {"v1.37.1 / v1.37.0"}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("folder", ["", "other:"])
 def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, folder):
     store_with_gates(experiment.folder, "v1.37.1")
@@ -214,6 +217,7 @@ def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, f
     assert sorted(selected) == ["v1.37.0", f"v1.37.0+k3s1 {OTHER_GATE} {GATE}", "v1.37.1", "v1.37.1+k3s1"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "typed",
     [

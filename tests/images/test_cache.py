@@ -135,6 +135,7 @@ def test_selects_an_image_of_a_compressed_docker_archive(tmp_path, fetch):
         fetch("lab.local/app:3", both)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("pattern", ["sizes.json", "index.json", "blobs/*/*"])
 @pytest.mark.parametrize("content", [b"", b"{"])
 def test_a_damaged_image_is_copied_again(archive, fetch, pattern, content, capsys):

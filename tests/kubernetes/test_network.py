@@ -68,6 +68,7 @@ def get_account(_cache):
     return api.Client("token", retries=0).find("account", "account")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", pytest.param("SSL_CERT_FILE", marks=needs_openssl)])
 @pytest.mark.parametrize("has_proxy", [False, True])
 def test_every_client_trusts_the_system_and_the_variable(tmp_path, monkeypatch, variable, has_proxy):
@@ -114,6 +115,7 @@ def test_an_error_has_the_underlying_reason(tmp_path, monkeypatch, client, varia
             client(tmp_path)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("answered", [0, 1, 2])
 def test_dropped_connections_are_retried(tmp_path, server, answered):
     server.faults = [None] * answered + ["drop", "drop"]

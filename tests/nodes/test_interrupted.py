@@ -85,6 +85,7 @@ def test_the_grace_period_leaves_time_to_begin_the_deletion_within_five_seconds(
     assert signals.GRACE_S + signals.WAKE_UP_S < 4
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_connected", [True, False])
 def test_all_cleanup_commands_share_one_grace_period(host, silent, tmp_path, is_connected):
     cluster = SimpleNamespace(kubectl=Kubectl(host=host, argv=("kubectl",), kubeconfig=""))

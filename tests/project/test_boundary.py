@@ -21,6 +21,7 @@ def list_packages(*arguments):
     return {name.split(".")[1] for name in result.stderr.splitlines()[-1].split()}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("line", ["plan --provider local --versions v1.34.12,v1.37.1", "summary --check"])
 def test_the_main_job_loads_only_the_harness(line):
     packages = list_packages(*line.split())

@@ -89,6 +89,7 @@ def environment(example):
         yield variables | {"DIGITALOCEAN_TOKEN": cloud.TOKEN, "LAB_DIGITALOCEAN_API": url}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("example", list_examples(), ids=lambda example: f"{example.page}: {example.command}")
 def test_an_example_prints_what_the_manual_shows(example, environment, tmp_path):
     if "--render" in example.arguments and not shutil.which("helm"):

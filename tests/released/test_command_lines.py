@@ -225,6 +225,7 @@ def test_documented_command_lines_are_accepted(received_args, capfd, line):
     assert received_args or line.endswith(("nodes", "doctor"))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("line", GONE.splitlines())
 def test_removed_options_are_rejected_with_their_replacement(capfd, monkeypatch, line):
     monkeypatch.chdir(ROOT)

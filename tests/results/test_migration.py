@@ -146,6 +146,7 @@ def test_a_damaged_sidecar_is_reported(legacy, summarize, capfd, text):
     assert "claims.json is invalid" in capfd.readouterr().err
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("reason", "expected"),
     [

@@ -208,6 +208,7 @@ def test_an_edited_key_makes_an_attempt_outdated(tmp_path, key):
     assert list_differences(tmp_path, EDITS[key], by_name[EDITS[key].stage])
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("key", EXEMPT)
 def test_an_exempt_key_keeps_all_attempts_current(tmp_path, key):
     for stage in by_name.values():

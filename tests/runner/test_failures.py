@@ -50,6 +50,7 @@ def read_bug_report(lab):
     return {file.name: file.read_text() for file in (lab.logs / "run").rglob("*") if file.is_file()}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("phase", PHASES)
 @pytest.mark.parametrize("keep", ["never", "failed", "always"])
 @pytest.mark.parametrize("error", [NodeError("the cause"), ZeroDivisionError("the cause")], ids=repr)

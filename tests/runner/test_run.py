@@ -397,6 +397,7 @@ def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removi
     assert Counter(notes.read()) == {"made": 2, "measuring": 2, **deletions}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_local", [True, False], ids=["forked", "spawned"])
 def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
     lab.provider.is_local = is_local

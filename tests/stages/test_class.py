@@ -209,6 +209,7 @@ MUTANTS = [
 ]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
 def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)

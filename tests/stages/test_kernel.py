@@ -368,11 +368,13 @@ MUTANTS = [
 ]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
 def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", kernel.pods(EXPERIMENT))
 @pytest.mark.parametrize("level", ["pod", "container"])
 @pytest.mark.parametrize(("file", "other"), [("cpu.weight", "77"), ("cpu.max", "77000 100000"), ("memory.max", "77")])

@@ -92,6 +92,7 @@ def test_every_value_in_a_view_is_exported(folder):
         assert absent == []
 
 
+@pytest.mark.matrix
 @each_folder
 def test_no_two_rows_have_the_same_key(folder):
     for _, _, _, values in read_samples(folder):

@@ -53,6 +53,7 @@ def test_a_pipe_gets_plain_lines(start):
     ]
 
 
+@pytest.mark.matrix
 def test_a_terminal_gets_rows_from_child_processes(start):
     reader, terminal = pty.openpty()
     process = start(terminal)

@@ -149,6 +149,7 @@ def test_a_locked_account_is_rejected(tmp_path, cloud):
         make(tmp_path).require_ready()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "settings",
     [
@@ -261,6 +262,7 @@ def test_an_ssh_timeout_points_to_the_firewall(tmp_path, cloud, monkeypatch):
     assert is_empty(cloud)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "settings",
     [
@@ -291,6 +293,7 @@ def test_the_wait_for_a_droplet_after_a_server_error_is_bounded(tmp_path, cloud,
     assert is_empty(cloud)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "settings",
     [
@@ -462,6 +465,7 @@ def test_similar_resource_names_are_not_treated_as_the_labs():
         assert names.parse(text) is None
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("failure", [SystemExit(1), BrokenPipeError(), OSError(errno.EIO, "hangup")], ids=repr)
 def test_signals_with_broken_output_do_not_stop_the_deletion(tmp_path, cloud, monkeypatch, failure):
     delete = digitalocean_api.Client.delete

@@ -124,6 +124,7 @@ def write_archive(folder, version):
     )
 
 
+@pytest.mark.matrix
 @pytest.mark.skipif(not shutil.which("apt-get"), reason="needs APT")
 @pytest.mark.parametrize(("missing", "version"), [("", "1"), (f"dists/{debian.SUITE}/Release", "2"), ("demo.deb", "2")])
 def test_the_snapshot_is_preferred_and_the_mirror_is_the_fallback(tmp_path, monkeypatch, missing, version):

@@ -99,6 +99,7 @@ def collect(name, experiment, host, folder):
     return {**saved, "printed": "\n".join(printed)}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     ("stage", "cases", "files"),

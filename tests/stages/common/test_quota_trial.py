@@ -15,6 +15,7 @@ def list_rollouts(server, objects, folder):
     return [admission.rollout for admission in read_admissions(raw).values()]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("hard", "spec", "remark"),
     [

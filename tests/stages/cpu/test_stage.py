@@ -264,6 +264,7 @@ def list_cases():
     return cases
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("version", "mutant"), list_cases())
 def test_mutant_is_noticed(version, mutant):
     check_mutant(STAGE, version, mutant, load(version))

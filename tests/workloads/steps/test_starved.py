@@ -74,6 +74,7 @@ def starve_batch():
     return starve(raw, START_S)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("expression", "verdict"),
     [
