@@ -92,6 +92,8 @@ def ask_the_cluster(names, cluster):
     accepted = [name for name in names if submit(WORKLOADS[name], cluster)]
     has_storage_limit = "ephemeral-storage" in json.dumps([WORKLOADS[name] for name in names])
     time.sleep(STORAGE_S if has_storage_limit else ORACLE_S)
+    # If the two disagree, this shows whether the cluster was only slow.
+    print(cluster.kubectl("get", "pods,jobs", "-A"))
     objects = json.loads(cluster.kubectl("get", "pods,jobs", "-A", "-o", "json"))["items"]
     news = {name: name in accepted and is_good(name, objects, cluster) for name in names}
     cluster.kubectl("delete", "cronjobs,jobs,deployments,statefulsets,daemonsets,pods", "-A", "-l", "app")
