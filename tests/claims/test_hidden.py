@@ -149,6 +149,7 @@ def compare_verdicts(grammar, whole, stored):
     return verdict
 
 
+@pytest.mark.exhaustive
 def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
     chance = random.Random(1)
     verdicts = Counter()
@@ -166,6 +167,7 @@ def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
     assert min(verdicts[Verdict.HELD], verdicts[Verdict.FALSIFIED]) > 30
 
 
+@pytest.mark.exhaustive
 def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_text():
     chance = random.Random(3)
     verdicts = Counter()

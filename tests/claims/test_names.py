@@ -63,6 +63,7 @@ def list_undescribed(view, shape, path=""):
                 yield f"{path}.{key}"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_the_shapes_have_every_name_of_real_views(folder):
     experiment = Experiment.load(folder)

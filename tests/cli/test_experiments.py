@@ -166,6 +166,7 @@ def test_the_reference_is_measured_again(runs):
     assert runs.folders == ["."]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("claim", "reason", "code"),
     [
@@ -295,6 +296,7 @@ def test_a_requested_version_is_the_baseline_of_the_next(runs, capfd):
     assert sorted(runs.versions) == ["v1.34.12", "v1.35.12", NEW]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("containerd", "versions"), [("2.1.9", [NEW]), ("2.2.0", [NEW, OLD])])
 def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, monkeypatch, capfd, containerd, versions):
     shown = {"containerd": "2.1.9"}
@@ -480,6 +482,7 @@ def test_each_stored_attempt_is_read_once(node, runs, monkeypatch):
     assert len(parsed) == len(runs.versions) == 4
 
 
+@pytest.mark.exhaustive
 def test_outdated_baselines_and_repetitions_fail_nothing(experiment, node, runs, capfd):
     node.texts_by_version[NEW] = set_swap("0")
     assert check([NEW]) == EXIT_OK

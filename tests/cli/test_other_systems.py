@@ -52,6 +52,7 @@ def test_a_new_experiment_has_the_same_bytes_everywhere(windows, tmp_path):
     assert b"\r" not in (tmp_path / "question/manifests/web.yaml").read_bytes()
 
 
+@pytest.mark.exhaustive
 def test_results_are_read_with_crlf_in_the_experiment(windows, tmp_path):
     shutil.copytree(ROOT / "tests/released/0.1.0-b", tmp_path, dirs_exist_ok=True)
     (tmp_path / "results/notes.md").write_text("あ ≥ 1\n", encoding="utf-8")
@@ -74,6 +75,7 @@ def test_reports_use_forward_slashes(monkeypatch, file, uri):
     assert formats._relativize(file) == uri
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("system", "advice"), [("windows", "WSL"), ("mac", "--host")])
 def test_try_creates_no_droplet_just_because_a_token_is_set(tmp_path, monkeypatch, system, advice):
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", "token")

@@ -58,6 +58,7 @@ def simulate(monkeypatch, system, machine):
     monkeypatch.setattr(preflight, "platform", SimpleNamespace(machine=lambda: machine))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("problem", "code", "message"),
     [
@@ -95,7 +96,7 @@ def test_the_first_refusal_stops_the_run(cloud, capfd, path, status, message):
     assert read_output(capfd).count(message) == 1
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP])
 def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     # The firewall is never applied, so the cell waits and does not try SSH.
@@ -113,6 +114,7 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     assert not any(cloud.resources.values())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("system", ["mac", "windows"])
 def test_a_workflow_can_be_written_on_any_system(system):
     assert "runs-on" in platforms.run_lab(system, "run", "--versions", "1.37", "--github")

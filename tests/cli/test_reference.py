@@ -29,10 +29,7 @@ LATER = "2027-01-01T00:00:00.000+00:00"
 def clone(tmp_path, monkeypatch):
     """The bundled experiment with the reference of its class and cpu stages."""
     folder = tmp_path / "clone"
-    bundled_results.copy_experiment(folder)
-    for stage in folder.glob("results/_reference/*/*"):
-        if stage.name not in ("class", "cpu"):
-            shutil.rmtree(stage)
+    bundled_results.copy_experiment(folder, stages=("class", "cpu"))
     Repository(folder).squash(1_700_000_000)
     monkeypatch.chdir(folder)
     monkeypatch.setattr("lab.report.pictures.render_file", lambda *_: b"<svg/>")

@@ -533,6 +533,7 @@ def test_after_the_cure_templates_are_unaffected_and_existing_pods_must_be_recre
     assert (before["affected"], after["affected"]) == (2, 1)
 
 
+@pytest.mark.exhaustive
 def test_after_the_cure_a_runner_is_unaffected(cluster, capsys):
     """The policy also mutates its job pods, and pods created from templates in a ConfigMap."""
     data = {"config.toml": CONFIG, "t.yaml": "spec:\n  containers: []\n  resources: {{ toYaml .Values.x }}\n"}

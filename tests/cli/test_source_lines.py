@@ -35,6 +35,7 @@ def list_results(line="scan . --render"):
     return sorted(results)
 
 
+@pytest.mark.exhaustive
 @needs_kubectl
 def test_a_line_of_a_base_is_one_finding_with_its_overlays():
     write({"base/web.yaml": AFFECTED, f"base/{K}": "resources: [web.yaml]"})

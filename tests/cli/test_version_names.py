@@ -70,7 +70,7 @@ def store_with_gates(folder, version, *gates):
     writer.seal()
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("version", "names"),
     [

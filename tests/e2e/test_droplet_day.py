@@ -68,6 +68,7 @@ def find_ratios(diff):
     return {tuple(row["cells"]): (row["a"], row["b"]) for row in diff["values"] if row["quantity"] == RATIO}
 
 
+@pytest.mark.exhaustive
 def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_first(clone, tmp_path, capfd):
     def lab(*arguments):
         capfd.readouterr()

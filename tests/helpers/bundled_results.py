@@ -28,13 +28,14 @@ def list_article_attempts():
     return [attempt for attempt in list_attempts() if attempt.cell.minor <= 37]
 
 
-def copy_experiment(target):
-    """Copy the bundled experiment with these attempts."""
+def copy_experiment(target, stages=None):
+    """Copy the bundled experiment with these attempts, or with those of some stages."""
     for name in ("manifests", "node-scripts"):
         shutil.copytree(ROOT / name, target / name)
     shutil.copy(ROOT / "CLAIM.md", target)
     for attempt in list_attempts():
-        shutil.copytree(attempt.path, target / attempt.path.relative_to(ROOT))
+        if stages is None or attempt.stage in stages:
+            shutil.copytree(attempt.path, target / attempt.path.relative_to(ROOT))
 
 
 def ship(measured, results):

@@ -98,6 +98,7 @@ def test_the_api_server_has_locked_the_gates_of_the_table(releases, version):
     assert [name for name in values if f"cannot set feature gate {name} to" not in error] == []
 
 
+@pytest.mark.exhaustive
 def test_a_binary_is_asked_about_a_gate_that_its_help_omits(releases):
     upstream = Upstream(releases, {}, lambda: "amd64")
     assert upstream.prepare(cell(NEWEST, "InPlacePodVerticalScalingInitContainers=true"))

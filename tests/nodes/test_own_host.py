@@ -44,6 +44,7 @@ def install(host):
     put_texts(host, dict.fromkeys(texts, ("", 0o600)))
 
 
+@pytest.mark.exhaustive
 def test_installed_files_are_removed(host_provider, node, capsys):
     with open_node(host_provider) as ssh_node:
         assert ssh_node.facts["vcpus"] == "2"

@@ -62,6 +62,7 @@ def test_a_later_measurement_is_compared_with_all_earlier_ones():
     assert add_measurement(add_measurement(first, second), third) is None
 
 
+@pytest.mark.exhaustive
 def test_a_step_of_the_survey_fits_on_a_screen_and_verbose_unfolds_it(capfd):
     arguments = ["diff", "v1.36.5", "v1.37.1", "--experiment", str(ROOT / "experiments/survey")]
     assert main(arguments) == 0

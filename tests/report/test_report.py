@@ -575,6 +575,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
     assert diff.compare(*sides, EXPERIMENT).contrast.list_differences() == expected
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "text", ["<img src=x> </details> <!--", "![a](b) [a](b)", "```", "# a", "> a", "[a]: b", "1. a", "\x1b[31m\ufffe"]
 )

@@ -477,6 +477,7 @@ def read_survey_pods():
     return dry_runs.read_pods(Experiment.load(ROOT / "experiments/survey")).values()
 
 
+@pytest.mark.exhaustive
 @NEWEST_SERVER
 def test_the_survey_sets_every_field_of_the_pod_api(server):
     schemas = server.session.get(f"{server.url}/openapi/v3/api/v1", timeout=PATIENCE_S).json()["components"]["schemas"]
@@ -491,6 +492,7 @@ def test_the_survey_sets_every_field_of_the_pod_api(server):
     assert sorted((name, key) for name, key in found if key not in schemas[name]["properties"]) == []
 
 
+@pytest.mark.exhaustive
 @NEWEST_SERVER
 def test_the_client_reports_a_dry_run_as_kubectl_does(server):
     server.make_namespace("lab")

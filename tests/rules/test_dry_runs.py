@@ -17,6 +17,8 @@ from lab.tools.tryout import adhoc
 from tests.helpers.manifests import parse_workloads
 from tests.rules.test_api_servers import server  # noqa: F401
 
+pytestmark = pytest.mark.exhaustive
+
 SPELLINGS = (
     "7", "+7", "-7", "0", "-0", "1.0", "1.", "+1.0", "-1.0", "0.0", "-0.0", "0.5", ".5", "+.5", "5.e2", "1.10", "1e3",
     "1E3", "1e+3", "1e-3", "1e-7", "2.592e+06", "1.00065e+09", "10e-1", "1e21", "1e20", "1e999", "1_000", "1_0.0",
@@ -95,7 +97,6 @@ def select_values(obj):
     return version, re.sub(r"kube-api-access-\w+", "", json.dumps(obj["spec"], sort_keys=True))
 
 
-@pytest.mark.matrix
 @pytest.mark.parametrize("kind", ["Deployment", "Pod"])
 @pytest.mark.parametrize(
     ("spellings", "dump", "separator"),
@@ -160,7 +161,6 @@ STORAGE = {"requests.storage": "5Gi"}
 PODS = {"pods": "3"}
 
 
-@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("objects", "hard", "patterns"),
     [

@@ -7,6 +7,7 @@ from collections import Counter
 from fractions import Fraction
 
 import hypothesis
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -148,6 +149,7 @@ def test_defaulting_twice_changes_nothing(drawn, pod_level):
     assert twice == once
 
 
+@pytest.mark.exhaustive
 def test_generated_pods_cover_every_shape_and_class_and_distinguish_all_behaviours():
     counted: Counter[object] = Counter()
 

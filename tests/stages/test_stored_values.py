@@ -115,6 +115,7 @@ def iter_unreadable(view, shape, path=()):
                 yield (*path, name)
 
 
+@pytest.mark.matrix
 @each_folder
 def test_every_name_that_the_check_accepts_can_be_read(folder):
     experiment = Experiment.load(folder)

@@ -86,6 +86,7 @@ def test_a_node_is_garbage_collected_after_its_owner_is_killed(provider, cache, 
     assert not (cache / "nodes" / node_id).exists()
 
 
+@pytest.mark.exhaustive
 def test_a_kept_node_stays_until_it_expires(provider, cache, artifacts):
     owner, node_id = start_owner(cache, artifacts, 3600)
     owner.communicate(timeout=300)
