@@ -34,6 +34,7 @@ _ALLOWED_NODES = (
     ast.BoolOp, ast.UnaryOp, ast.BinOp, ast.Compare, ast.IfExp, ast.Call, ast.Name, ast.Attribute, ast.Slice,
     ast.Subscript, ast.Constant, ast.List, ast.Tuple, ast.ListComp, ast.GeneratorExp, ast.comprehension,
 )  # fmt: skip
+_ALLOWED_NODE_SET = frozenset(_ALLOWED_NODES)
 
 
 class Unexplained(Missing):
@@ -145,7 +146,7 @@ def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator = simpleeval.EvalWithCompoundTypes(operators=dict(_OPERATORS), names=names)
     # Replace the functions that the constructor adds (list, tuple, dict and set).
     evaluator.functions = {**_FUNCTIONS, "gate": gate}
-    evaluator.nodes = {kind: run for kind, run in evaluator.nodes.items() if kind in _ALLOWED_NODES}
+    evaluator.nodes = {kind: run for kind, run in evaluator.nodes.items() if kind in _ALLOWED_NODE_SET}
 
     def evaluate_attribute(node: ast.Attribute) -> Any:
         return _get_attribute(evaluator._eval(node.value), node.attr)

@@ -27,7 +27,7 @@ from lab.terminal import console
 
 EXIT_BROKEN_PIPE = 141
 """As after SIGPIPE, which Windows does not define."""
-GC_THRESHOLD = 50_000
+GC_THRESHOLD = 500_000
 """New objects between two searches for cycles. Modules and parsed results stay alive, so a search finds little."""
 COMMANDS = {
     "Am I affected?": {

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
@@ -25,13 +24,17 @@ from lab.stages import by_name
 from lab.stages.common.contract import Setup
 from lab.terminal import console
 
+if TYPE_CHECKING:
+    from lab.cli.provider_options import NodeFlags
+    from lab.cli.run_options import Flags
+
 UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
 
 
 def open_results(path: Path | None, results: Path | None) -> tuple[Reader, Store]:
     """Return a reader for the experiment at ``path``, and its results or those in ``results``."""
     experiment = _load_experiment(path)
-    return Reader(experiment, Flags(folder=path)), Store(results or experiment.results)
+    return Reader(experiment, folder=path), Store(results or experiment.results)
 
 
 def _load_experiment(path: Path | None) -> Experiment:
@@ -50,14 +53,22 @@ class Reader:
     """Judges and selects attempts, and prints each warning once.
 
     An experiment ``is_validated`` if a run has checked its files and printed their warnings.
-    ``flags`` and ``nodes`` are the user's arguments, for the command that ends a refusal to mix.
+    ``flags`` and ``nodes`` are the user's arguments, for the command that ends a refusal to mix. A command that only
+    reads has just a ``folder``.
     """
 
     def __init__(
-        self, experiment: Experiment, flags: Flags, nodes: NodeFlags | None = None, *, is_validated: bool = False
+        self,
+        experiment: Experiment,
+        flags: Flags | None = None,
+        nodes: NodeFlags | None = None,
+        *,
+        folder: Path | None = None,
+        is_validated: bool = False,
     ) -> None:
         self.experiment = experiment
         self._flags = flags
+        self._folder = folder
         self._nodes = nodes
         self._is_validated = is_validated
         self._warned: set[str] = set()
@@ -122,9 +133,11 @@ class Reader:
         except MixedInputsError as error:
             # Its advice needs the code that plans a run.
             from lab.cli.refusal import explain_refusal
+            from lab.cli.run_options import Flags
 
             is_own = store.root.resolve() == self.experiment.results.resolve()
-            flags = replace(self._flags, results=None if is_own else store.root)
+            given = self._flags or Flags(folder=self._folder)
+            flags = replace(given, results=None if is_own else store.root)
             raise ResultsError(explain_refusal(error, flags, self._nodes)) from error
         analyses = []
         for analysis in build_analyses(selection.groups, file.claims, self.experiment, file.heading):

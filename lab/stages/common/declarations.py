@@ -242,7 +242,7 @@ class Record(Generic[T]):
         return shape
 
 
-@dataclass(frozen=True)
+@frozen()
 class Field(Declaration[T]):
     """A value. Claims read it as ``name``; without a name it is only exported.
 
@@ -327,7 +327,7 @@ class Field(Declaration[T]):
         return place.title, self.name if self.quantity is None else self.quantity
 
 
-@dataclass(frozen=True)
+@frozen()
 class FieldPerKey(Declaration[T]):
     """Values whose names depend on the experiment or the node. ``kind`` selects the names that claims may use."""
 
@@ -350,7 +350,7 @@ class FieldPerKey(Declaration[T]):
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
-@dataclass(frozen=True)
+@frozen()
 class Include(Declaration[T]):
     """The values of another record, as if they were declared here. All are missing if ``select`` returns None."""
 
@@ -377,7 +377,7 @@ class Include(Declaration[T]):
         return self.record.describe(keys)
 
 
-@dataclass(frozen=True)
+@frozen()
 class Nested(Declaration[T]):
     """Another record under a name."""
 
@@ -398,7 +398,7 @@ class Nested(Declaration[T]):
         return {self.name: self.record.describe(keys)}
 
 
-@dataclass(frozen=True)
+@frozen()
 class Collection(Declaration[T]):
     """Records by key, such as the pods by name. Without a ``name`` they are only exported.
 
@@ -441,7 +441,7 @@ class Collection(Declaration[T]):
         return {key: self.record.build_view(member) for key, member in members.items()}
 
 
-@dataclass(frozen=True)
+@frozen()
 class Alias(Declaration[T]):
     """Another way for claims to read values that have their rows elsewhere."""
 
