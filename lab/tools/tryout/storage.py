@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
-import re
-
 from lab.core.model import Raw
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes import journal
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
@@ -17,7 +15,6 @@ FILE = "storage-1.log"
 USAGE_AGE_S = 15
 """The runtime measures a container's files every ten seconds, and the kubelet a volume within twice its period."""
 CHECK_INTERVAL_S = 10
-_NAMES_A_LIMIT = re.compile('"sizeLimit"|"ephemeral-storage"')
 
 
 def read_log(ctx: StageContext) -> str:
@@ -30,7 +27,9 @@ def read_log(ctx: StageContext) -> str:
 
 def find_due_s(pod: WatchedPod, raw: Raw) -> float | None:
     """Return when the kubelet should check what the pod's last container wrote at its start, unless it has."""
-    if FILE not in raw or not _NAMES_A_LIMIT.search(json.dumps(pod.spec)):
+    limits = [get_mapping(get_mapping(pod.get_container_spec(name), "resources"), "limits") for name in pod.containers]
+    limits += [get_mapping(volume, "emptyDir") for volume in list_mappings(pod.spec, "volumes")]
+    if FILE not in raw or not any("ephemeral-storage" in fields or "sizeLimit" in fields for fields in limits):
         return None
     started_s = max((event.time_s or 0 for event in pod.events if event.kind is Kind.STARTED), default=0)
     measured_s = started_s + USAGE_AGE_S

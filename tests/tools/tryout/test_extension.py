@@ -194,6 +194,19 @@ def test_only_a_whole_round_after_a_measurement_is_a_check(start_s, end, is_chec
     assert (storage.find_due_s(pod, raw) is None) == is_checked
 
 
+@pytest.mark.parametrize(
+    ("fields", "is_awaited"),
+    [
+        ({"spec.containers.0.resources": {"limits": {"ephemeral-storage": "5Mi"}}}, True),
+        ({"spec.containers.0.resources": {"requests": {"ephemeral-storage": "5Mi"}}}, False),
+        ({"spec.volumes": [{"name": "ephemeral-storage", "emptyDir": {}}]}, False),
+    ],
+)
+def test_only_a_limit_needs_a_check_of_disk_usage(fields, is_awaited):
+    pod = look_at("ready-1", fields)
+    assert (storage.find_due_s(pod, WATCH | {storage.FILE: ""}) is not None) == is_awaited
+
+
 def test_an_eviction_that_has_begun_ends_the_wait():
     item = find_pod("ready-1")
     involved = {"kind": "Pod", **{key: item["metadata"][key] for key in ("name", "namespace", "uid")}}
