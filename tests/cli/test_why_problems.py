@@ -102,6 +102,18 @@ def test_an_oom_kill_comes_first_and_replaces_the_advice(why, state, flags):
     assert ("kubepods" in output) == bool(flags)
 
 
+def test_a_running_init_container_is_given_with_the_condition_that_it_blocks(why):
+    message = "containers with incomplete status: [wait]"
+    pod = make_pod(initContainers=[{"name": "wait", "image": "a"}])
+    pod["status"] = {
+        "phase": "Pending",
+        "conditions": [{"type": "Initialized", "status": "False", "message": message}],
+        "initContainerStatuses": [{"name": "wait", "ready": False, "started": True, "state": {"running": {}}}],
+    }
+    output = why(pod)
+    assert output.index("`wait`") < output.index(f"not initialized: {message}") < output.index("Burstable")
+
+
 def test_json_has_the_kill_and_no_advice_for_its_whole_workload(why):
     template = {"spec": make_pod()["spec"]}
     controllers = [

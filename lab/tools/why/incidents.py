@@ -116,10 +116,8 @@ def is_eviction_or_oom_kill(pod: Object) -> bool:
 
 def _read_disruption(pod: Object, status: Object) -> Incident | None:
     """Read ``status.reason`` and the DisruptionTarget condition. An eviction at a storage limit sets only the first."""
-    condition: Object = {}
-    for entry in list_mappings(status, "conditions"):
-        if entry.get("type") == "DisruptionTarget" and entry.get("status") in ("True", True):
-            condition = entry
+    entry = _get_condition(status, "DisruptionTarget")
+    condition = entry if entry.get("status") in ("True", True) else {}
     if not (condition or status.get("reason")):
         return None
     reason = str(status.get("reason") or condition.get("reason") or "DisruptionTarget")
@@ -137,14 +135,11 @@ def _read_disruption(pod: Object, status: Object) -> Incident | None:
 
 
 def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
-    for condition in list_mappings(status, "conditions"):
-        if condition.get("type") == "PodScheduled" and condition.get("status") in ("False", False):
-            yield Incident(
-                kind=IncidentKind.PENDING,
-                pod=_get_name(pod),
-                reason=_get_text(condition, "reason") or "not scheduled",
-                message=shorten_scheduler_message(_get_text(condition, "message") or ""),
-            )
+    condition = _get_condition(status, "PodScheduled")
+    if condition.get("status") in ("False", False):
+        reason = _get_text(condition, "reason") or "not scheduled"
+        message = shorten_scheduler_message(_get_text(condition, "message") or "")
+        yield Incident(kind=IncidentKind.PENDING, pod=_get_name(pod), reason=reason, message=message)
 
 
 def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
@@ -161,14 +156,15 @@ def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
             message = "The pod is being deleted."
         elif by_name.get(name, {}).get(f"{probe}Probe"):
             message = f"It is running, but its {probe} probe is not passing. `kubectl describe pod` shows the failures."
+        elif reason := _get_text(_get_condition(status, "Initialized"), "message"):
+            message = f"It is still running, and the pod is not initialized: {reason}"
         yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), container=name, message=message)
 
 
 def _read_ready_condition(pod: Object, status: Object) -> Iterator[Incident]:
-    conditions = {str(entry.get("type")): entry for entry in list_mappings(status, "conditions")}
-    ready = conditions.get("Ready", {})
+    ready = _get_condition(status, "Ready")
     # The result of a dry run is Pending too, but it has no conditions and was never stored.
-    exists = conditions or get_mapping(pod, "metadata").get("resourceVersion")
+    exists = list_mappings(status, "conditions") or get_mapping(pod, "metadata").get("resourceVersion")
     if ready.get("status") in ("False", False, "Unknown") or (exists and status.get("phase") == "Pending"):
         reason = _get_text(ready, "reason") or ""
         message = _get_text(ready, "message") or f"The pod is {status.get('phase')}, and its status says no more."
@@ -270,6 +266,10 @@ def _has_default_limit(pod: Object, container: str) -> bool:
         return False
     defaults = re.findall(r"\bmemory(?:, [^ ;]+?)* limit for (?:init )?container ([^ ;]+)", str(annotation))
     return container in defaults
+
+
+def _get_condition(status: Object, name: str) -> Object:
+    return next((entry for entry in list_mappings(status, "conditions") if entry.get("type") == name), {})
 
 
 def _get_end(entry: Object, state: str) -> Object:
