@@ -39,6 +39,16 @@ def test_a_missing_program_comes_first(files, first, code):
 
 
 @pytest.mark.usefixtures("no_programs")
+def test_a_named_chart_says_how_to_get_helm():
+    write(CHART)
+
+    code, output = run("scan --helm app")
+
+    assert code == 2
+    assert HELM.removeprefix("NOT RENDERED: ") in " ".join(output.split())
+
+
+@pytest.mark.usefixtures("no_programs")
 def test_a_program_that_is_not_needed_is_not_named():
     write({"web.yaml": pod()})
 

@@ -63,7 +63,7 @@ _REMEDIES = {
     UnevaluatedReason.SCOPE: "give each the namespace of its pods",
     UnevaluatedReason.ADMISSION: "use lab try, with --live for webhooks and policies",
 }
-_INSTALLATIONS = {
+INSTALLATIONS = {
     UnevaluatedReason.CHART: "install helm 3.16 or later: https://helm.sh/docs/intro/install/",
     UnevaluatedReason.KUSTOMIZE: "install kubectl: https://kubernetes.io/docs/tasks/tools/",
 }
@@ -108,7 +108,7 @@ class Unevaluated:
         if self.is_renderable:
             return "add --render"
         if self.lacks_program:
-            return _INSTALLATIONS[self.reason]
+            return INSTALLATIONS[self.reason]
         if self.lacks_dependencies:
             return "run helm dependency build"
         return _REMEDIES.get(self.reason, _LIVE)

@@ -17,6 +17,7 @@ from lab.core.signals import interrupt_on_signal
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, RenderedText, read
 from lab.tools.common import programs
+from lab.tools.common.unevaluated import INSTALLATIONS, UnevaluatedReason
 from lab.tools.helm.values_files import ValuesFile
 
 AFFECTED_MINORS = (34, 35, 36)
@@ -146,7 +147,7 @@ def render_named(
     if not outputs or not all("kubeVersion" in error for error in errors.values()):
         message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
         if not any(result.has_run for result in results.values()):
-            message += "; to render it elsewhere: helm template CHART | lab scan -"
+            message += f"; scan the output of helm template from elsewhere, or {INSTALLATIONS[UnevaluatedReason.CHART]}"
         elif len(minors) > 1 and (len(errors) < len(groups) or "kubeVersion" in message):
             message += "; name your version with --cluster-version"
         raise UsageError(message)
