@@ -46,6 +46,7 @@ def test_a_named_chart_says_how_to_get_helm():
 
     assert code == 2
     assert HELM.removeprefix("NOT RENDERED: ") in " ".join(output.split())
+    assert "helm template CHART | lab scan -" in " ".join(output.split())
 
 
 @pytest.mark.usefixtures("no_programs")

@@ -147,7 +147,8 @@ def render_named(
     if not outputs or not all("kubeVersion" in error for error in errors.values()):
         message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
         if not any(result.has_run for result in results.values()):
-            message += f"; scan the output of helm template from elsewhere, or {INSTALLATIONS[UnevaluatedReason.CHART]}"
+            installation = INSTALLATIONS[UnevaluatedReason.CHART]
+            message += f"; render it elsewhere (helm template CHART | lab scan -), or {installation}"
         elif len(minors) > 1 and (len(errors) < len(groups) or "kubeVersion" in message):
             message += "; name your version with --cluster-version"
         raise UsageError(message)

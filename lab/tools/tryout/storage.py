@@ -28,8 +28,9 @@ def read_log(ctx: StageContext) -> str:
 def find_due_s(pod: WatchedPod, raw: Raw) -> float | None:
     """Return when the kubelet should check what the pod's last container wrote at its start, unless it has."""
     limits = [get_mapping(get_mapping(pod.get_container_spec(name), "resources"), "limits") for name in pod.containers]
-    limits += [get_mapping(volume, "emptyDir") for volume in list_mappings(pod.spec, "volumes")]
-    if FILE not in raw or not any("ephemeral-storage" in fields or "sizeLimit" in fields for fields in limits):
+    volumes = [get_mapping(volume, "emptyDir") for volume in list_mappings(pod.spec, "volumes")]
+    has_limit = any("ephemeral-storage" in item for item in limits) or any("sizeLimit" in item for item in volumes)
+    if FILE not in raw or not has_limit:
         return None
     started_s = max((event.time_s or 0 for event in pod.events if event.kind is Kind.STARTED), default=0)
     measured_s = started_s + USAGE_AGE_S

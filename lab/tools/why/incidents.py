@@ -146,6 +146,7 @@ def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
     spec = get_mapping(pod, "spec")
     containers = [*list_mappings(spec, "containers"), *list_mappings(spec, "initContainers")]
     by_name = {str(container.get("name")): container for container in containers}
+    initialized = _get_condition(status, "Initialized")
     for entry in (*list_mappings(status, "initContainerStatuses"), *list_mappings(status, "containerStatuses")):
         if entry.get("ready") is not False or "running" not in get_mapping(entry, "state"):
             continue
@@ -156,8 +157,9 @@ def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
             message = "The pod is being deleted."
         elif by_name.get(name, {}).get(f"{probe}Probe"):
             message = f"It is running, but its {probe} probe is not passing. `kubectl describe pod` shows the failures."
-        elif reason := _get_text(_get_condition(status, "Initialized"), "message"):
-            message = f"It is still running, and the pod is not initialized: {reason}"
+        elif initialized.get("status") in ("False", False):
+            detail = _get_text(initialized, "message") or "its status says no more"
+            message = f"It is still running, and the pod is not initialized: {detail}"
         yield Incident(kind=IncidentKind.NOT_READY, pod=_get_name(pod), container=name, message=message)
 
 
