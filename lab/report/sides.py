@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import field, replace
 from pathlib import Path
@@ -11,9 +10,9 @@ from typing import NamedTuple
 import pandas as pd
 
 from lab.core.frozen import frozen
-from lab.core.model import JSON, Cell, Gate, UsageError
-from lab.core.texts import read_text
+from lab.core.model import Cell
 from lab.observe.raw_lines import RawLine
+from lab.report import published
 from lab.report.analysis import SIGNS, Analysis
 from lab.report.frames import list_values
 from lab.report.versions import REFERENCE
@@ -23,9 +22,9 @@ from lab.stages import by_name
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Rule
 
-Point = float | int | str
-Key = tuple[str, str, str]
-"""Stage, pod, quantity."""
+Point = published.Point
+Key = published.Key
+parse_point = published.parse_point
 
 
 class EffectValue(NamedTuple):
@@ -179,45 +178,7 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
 
 
 def load_published(path: Path) -> Side:
-    """Load published values by cell, stage, pod and quantity. A list holds several data points."""
-    try:
-        data = tomllib.loads(read_text(path))
-        cells: dict[str, dict[Key, list[Point]]] = {}
-        for entry in data["values"]:
-            for cell in entry["cells"]:
-                points = cells.setdefault(cell, {})
-                points.update(_parse_entry(entry))
-        measured = []
-        for label, points in cells.items():
-            cell = _parse_cell(data["distro"], label)
-            measured.append(CellResults(cell=cell, points=points))
-        inputs = {name: str(value) for name, value in data.get("inputs", {}).items()}
-        return Side(name=data["name"], cells=measured, inputs=inputs, is_published=True)
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
-        cause = f"missing key {error}" if isinstance(error, KeyError) else error
-        raise UsageError(f"{path}: expected the format of results/published.toml: {cause}") from error
-
-
-def _parse_entry(entry: JSON) -> dict[Key, list[Point]]:
-    points = {}
-    for pod, quantities in entry["pods"].items():
-        owner = "" if pod == "node" else pod
-        for quantity, value in quantities.items():
-            items = value if isinstance(value, list) else [value]
-            points[entry["stage"], owner, quantity] = [parse_point(item) for item in items]
-    return points
-
-
-def parse_point(value: Point) -> Point:
-    """Convert a string that holds a number. Any other value is unchanged."""
-    if not isinstance(value, str):
-        return value
-    try:
-        return float(value)
-    except ValueError:
-        return value
-
-
-def _parse_cell(distro: str, label: str) -> Cell:
-    version, *gates = label.split()
-    return Cell(distro=distro, version=version, gates=tuple(map(Gate.parse, gates)))
+    """Load a file of published values."""
+    file = published.read_published(path)
+    cells = [CellResults(cell=cell, points=points) for cell, points in file.cells.items()]
+    return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True)
