@@ -302,12 +302,16 @@ class Analysis:
         """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
         if claim.effect is None or claim.stage not in self.group.comparisons:
             return None
-        attempts = [*self.group.attempts, *self._list_comparable_reference()]
-        views = {attempt.cell.name: attempt.view for attempt in attempts if attempt.stage == claim.stage}
+        views = {name: attempt.view for name, attempt in self.index_attempts(claim.stage).items()}
         if not any(cell.name in views for cell in cells):
             return None
         texts = [evaluate_effect(claim, cell, views.get(cell.name)) for cell in cells]
         return EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts)
+
+    def index_attempts(self, stage: str) -> dict[str, Reading]:
+        """Return the attempts of a stage by cell name, with those of the reference that may stand beside them."""
+        attempts = [*self.group.attempts, *self._list_comparable_reference()]
+        return {attempt.cell.name: attempt for attempt in attempts if attempt.stage == stage}
 
     def describe_missed_effect(self, claim: Claim) -> str:
         """Give the value of a claim's effect where its prediction was missed, or return an empty string.

@@ -12,7 +12,6 @@ from lab.core.texts import read_text
 SUBJECT_YAML = "spec:\n  resources: {}"
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 CPU_CLAIM = "cpu-starved"
-SAME_MISS = "The article missed the same prediction: it measured 10.6% to 14.3%."
 
 
 def get_subject(claims: Sequence[Claim]) -> str:
@@ -27,11 +26,6 @@ def has_effect_if_missed(claim: Claim) -> bool:
     The article's CPU claim predicts a ratio below 10% and is falsified from 50%. In between, the pod is still starved.
     """
     return _is_bundled(claim, CPU_CLAIM)
-
-
-def describe_same_miss(claim: Claim) -> str:
-    """Say that the article missed this prediction too, or return an empty string."""
-    return SAME_MISS if _is_bundled(claim, CPU_CLAIM) else ""
 
 
 def _is_bundled(claim: Claim, name: str) -> bool:

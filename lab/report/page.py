@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from lab.core import markdown
 from lab.core.frozen import frozen
-from lab.report import article, grids, pictures, pivot, runs, summary, versions
+from lab.report import article, article_remarks, findings, grids, pictures, pivot, runs, summary, versions
 from lab.report.analysis import Analysis, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Selection, StageTable
@@ -74,6 +74,8 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
         advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
         notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
         article=article,
+        article_remarks=article_remarks,
+        findings=findings,
         summary=summary,
         values=lambda analysis, comparison: build_values_table(analysis, comparison, raw),
         picture=_render_picture,

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
 from lab.core.model import Cell, Verdict
-from lab.report import article
+from lab.report import article, article_remarks
 from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
+from lab.report.findings import Outcome, list_findings
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
@@ -36,6 +37,7 @@ HOW_TO_READ = (
 )
 ADVICE = re.compile(r"^## What to do\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL)
 """The section of the user's ``results/notes.md`` that reports show near the top."""
+ARTICLE_ROW = "↳ *in the article*"
 MAX_EFFECT_COLUMNS = 4
 MAX_OPEN_CLAIMS = 10
 """More claims than these are collapsed, if a table of effects gives the overview."""
@@ -129,6 +131,8 @@ def _render_answer(analysis: Analysis, *, is_in_title: bool) -> str:
 def _render_overview(analysis: Analysis) -> list[str]:
     cells, further_cells = split_effect_cells(analysis)
     paragraphs = _render_grids([_build_effects_grid(analysis, cells)])
+    paragraphs.append(paragraph(article_remarks.describe_agreement(analysis)))
+    paragraphs.append(paragraph(article_remarks.describe_method(analysis, cells + further_cells)))
     if further := _render_grids([_build_effects_grid(analysis, further_cells)]):
         paragraphs.append(_collapse(describe_further_effects(analysis), further))
     claims = [*_render_claims(analysis), bullets(list_misses(analysis))]
@@ -226,7 +230,8 @@ def list_misses(analysis: Analysis) -> list[str]:
     lines = []
     for claim in analysis.claims:
         if effect := analysis.describe_missed_effect(claim):
-            sentences = [f"`{claim.id}` missed its prediction.", effect, article.describe_same_miss(claim)]
+            same_miss = article_remarks.describe_same_miss(analysis, claim)
+            sentences = [f"`{claim.id}` missed its prediction.", effect, same_miss]
             lines.append(" ".join(sentences).rstrip())
     for remark in analysis.list_remarks():
         if remark.verdict is Verdict.MISSED:
@@ -304,6 +309,7 @@ def _render_sentences(sentences: Iterable[str]) -> str:
 
 
 Table = tuple[list[str], list[list[str]]]
+Row = tuple[str, Sequence[Entry]]
 
 
 def join_sentences(sentences: Iterable[str]) -> str:
@@ -320,38 +326,55 @@ def _join_lines(text: str) -> str:
 
 
 def _build_effects_grid(analysis: Analysis, cells: Sequence[Cell]) -> Grid:
-    texts: dict[str, list[str]] = {}
-    for row in analysis.effects(cells):
-        label = row.label
-        if label in texts:
-            label += f" (row {len(texts) + 1})"
-        texts[label] = [SIGNS[good] + text for text, good in row.texts]
-    return _build_overview_grid(cells, "What happens", texts, analysis.name_column)
+    rows: list[Row] = []
+    for finding in list_findings(analysis, cells):
+        label = finding.label
+        if any(label == name for name, _ in rows):
+            label += f" (row {len(rows) + 1})"
+        rows.append((label, [Entry((), SIGNS[outcome.good] + outcome.text) for outcome in finding.outcomes]))
+        if finding.topic:
+            rows.append((ARTICLE_ROW, [_build_article_entry(outcome) for outcome in finding.outcomes]))
+    return _build_overview_grid(cells, "What happens", rows, analysis.name_column)
+
+
+def _build_article_entry(outcome: Outcome) -> Entry:
+    if outcome.agrees is False:
+        return Entry((), f"{outcome.published} (differs)", tone="bad")
+    return Entry((), outcome.published or PLACEHOLDER)
 
 
 def build_claims_grid(analysis: Analysis) -> Grid:
     """Return a grid with a row per claim and a column per version."""
     titles = {claim.id: claim.title for claim in analysis.claims}
-    texts = {}
+    rows: list[Row] = []
     for claim, judgements in analysis.judgements().items():
         labels = {cell: VERDICT_LABELS[judgement.verdict] for cell, judgement in judgements.items()}
         title = titles.get(claim, "no longer in CLAIM.md")
         name = f"{title} (`{claim}`)"
-        texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in analysis.ordered_cells]
-    return _build_overview_grid(analysis.ordered_cells, "Claim", texts, name_exactly)
+        rows.append((name, [Entry((), labels.get(cell.name, PLACEHOLDER)) for cell in analysis.ordered_cells]))
+    return _build_overview_grid(analysis.ordered_cells, "Claim", rows, name_exactly)
 
 
 def _build_overview_grid(
-    cells: Sequence[Cell], index: str, texts: Mapping[str, Sequence[str]], name_column: Callable[[Cell], str]
+    cells: Sequence[Cell], index: str, rows: Sequence[Row], name_column: Callable[[Cell], str]
 ) -> Grid:
+    keys = _make_keys(name for name, _ in rows)
     columns = []
     for position, cell in enumerate(cells):
-        entries: dict[tuple[str, ...], Entry] = {}
-        for name, row in texts.items():
-            key = (name,)
-            entries[key] = Entry(key, row[position])
+        entries = {key: row[position] for key, (_, row) in zip(keys, rows, strict=True)}
         columns.append(Column("", name_column(cell), entries))
-    return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
+    return Grid(index=(index,), keys=keys, columns=columns)
+
+
+def _make_keys(names: Iterable[str]) -> list[tuple[str, ...]]:
+    """A grid needs distinct keys, so a repeated name gets trailing spaces, which no table shows."""
+    keys: list[tuple[str, ...]] = []
+    for name in names:
+        distinct = name
+        while (distinct,) in keys:
+            distinct += " "
+        keys.append((distinct,))
+    return keys
 
 
 def list_notes(analysis: Analysis, comparison: StageTable) -> list[str]:

@@ -1,0 +1,133 @@
+"""The sentences that compare results with the article: where they disagree, and how the setup differs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.claims.expressions import evaluate_condition
+from lab.claims.language import Claim, evaluate_effect
+from lab.core.model import Cell
+from lab.report import article, article_values
+from lab.report.analysis import PLACEHOLDER, Analysis
+from lab.report.findings import TOLERANCE, Finding, list_findings
+from lab.report.versions import name_cells
+from lab.results.contrast import get_parameters
+from lab.results.reading import Reading
+
+RULE = (
+    f"A share of CPU or a time agrees if it is off the article's value or range by at most {TOLERANCE:.0%} "
+    "of the larger number; all else must be equal."
+)
+NOT_RECORDED = "not recorded"
+INPUT_NAMES = {
+    "vcpus": "number of CPUs",
+    "memory_class": "memory",
+    "cpu neighbour_between_windows": "busy neighbour between measurements",
+}
+INPUT_VALUES = {("control_plane", "controller"): "outside the node"}
+NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "contention")
+"""Prefixes of the inputs that only an edited experiment has."""
+
+
+def describe_agreement(analysis: Analysis) -> str:
+    """Say where the results disagree with the article. Columns of the reference beside the user's do not count."""
+    cells = analysis.ordered_cells
+    disagreements = []
+    verdicts = []
+    for finding in list_findings(analysis, cells):
+        verdicts += [outcome.agrees for outcome in finding.outcomes]
+        differing = [cell for cell, outcome in zip(cells, finding.outcomes, strict=True) if outcome.agrees is False]
+        if differing:
+            disagreements.append(f"{finding.topic} ({name_cells(differing, cells)})")
+    agreeing = verdicts.count(True)
+    compared = agreeing + verdicts.count(False)
+    if not compared:
+        return ""
+    subject = "The reference results" if analysis.group.is_reference else "Your results"
+    tally = f"{agreeing} of {compared} compared"
+    if not disagreements:
+        return f"**{subject} agree with the article** in every value that both have here ({tally})."
+    return f"**{subject} disagree with the article on {_join(disagreements)}.** Values that agree: {tally}."
+
+
+def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:
+    """Say how the setup differs and how values are compared. ``cells`` are those of the tables."""
+    findings = [finding for finding in list_findings(analysis, cells) if finding.topic]
+    if not findings:
+        return _describe_unreadable_file(analysis)
+    sentences = [_describe_setup(analysis, findings), _describe_versions(cells), RULE]
+    if not all(outcome.published for finding in findings for outcome in finding.outcomes):
+        sentences.append(f"`{PLACEHOLDER}`: the article gives no value.")
+    return " ".join(sentence for sentence in sentences if sentence)
+
+
+def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
+    """Say that the article missed the prediction of its CPU claim too, or return an empty string."""
+    if not article.has_effect_if_missed(claim):
+        return ""
+    if not article_values.has_same_pods(analysis.group.comparisons[claim.stage]):
+        return ""
+    published, _ = article_values.load()
+    ratios = []
+    for cell, points in published.cells.items():
+        view = article_values.build_view(points)
+        _, good = evaluate_effect(claim, cell, view)
+        if good is False and evaluate_condition(claim.predict, cell, view).value is False:
+            ratios.append(view["ratio"])
+    if not ratios:
+        return ""
+    return f"The article missed the same prediction: it measured {article_values.format_range(ratios, '{:.1%}')}."
+
+
+def _describe_unreadable_file(analysis: Analysis) -> str:
+    _, error = article_values.load()
+    if error and article.get_subject(analysis.claims):
+        return "The article's values are left out, because `results/published.toml` is missing or invalid."
+    return ""
+
+
+def _describe_setup(analysis: Analysis, findings: Sequence[Finding]) -> str:
+    stages = {finding.stage for finding in findings}
+    differences = []
+    for attempt in analysis.group.attempts:
+        if attempt.stage in stages:
+            differences += _list_differences(attempt)
+    if not differences:
+        return "The recorded setup is the article's."
+    return f"The setup differs from the article's in {_join(list(dict.fromkeys(differences)))}."
+
+
+def _list_differences(attempt: Reading) -> list[str]:
+    published, _ = article_values.load()
+    distros = {cell.distro for cell in published.cells}
+    differences = []
+    if attempt.cell.distro not in distros:
+        differences.append(f"the distribution ({attempt.cell.distro} instead of {', '.join(sorted(distros))})")
+    recorded = {**attempt.environment.must_agree, **get_parameters(attempt)}
+    for name, expected in published.inputs.items():
+        stage, _, _ = name.rpartition(" ")
+        value = recorded.get(name, NOT_RECORDED)
+        if stage in ("", attempt.stage) and value != expected:
+            title = INPUT_NAMES.get(name, name.replace("_", " "))
+            text = INPUT_VALUES.get((name, value), value)
+            differences.append(f"the {title} ({text} instead of {expected})")
+    differences += [f"the setting `{name}`" for name in attempt.stamp.inputs if name.startswith(NODE_INPUTS)]
+    return differences
+
+
+def _describe_versions(cells: Sequence[Cell]) -> str:
+    """Name the releases that stand beside another one of the article."""
+    pairs = []
+    for cell in cells:
+        partner = article_values.find_cell(cell)
+        release, _, _ = cell.version.partition("+k3s")
+        if partner and partner.version != release:
+            pairs.append(f"{cell.version} with the article's {partner.version}")
+    if not pairs:
+        return ""
+    return f"Releases are matched by minor version: {_join(list(dict.fromkeys(pairs)))}."
+
+
+def _join(texts: Sequence[str]) -> str:
+    *others, last = texts
+    return f"{', '.join(others)} and {last}" if others else last

@@ -1,0 +1,143 @@
+"""The rows of a summary's first table: the effects of the claims and, for the article's pods, the article's values."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from statistics import median
+from typing import Any
+
+from lab.claims.expressions import evaluate_expression
+from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.core.frozen import frozen
+from lab.core.model import Cell
+from lab.report import article, article_values
+from lab.report.analysis import Analysis, EffectRow
+from lab.results.reading import Reading
+from lab.stages import by_name
+
+TOLERANCE = 0.1
+"""By how much of the larger one two measured numbers may differ and still agree."""
+TOPICS = {
+    article.EMPTY_BLOCK_CLAIM: "the QoS class",
+    "kernel-empty-block": "`oom_score_adj`",
+    "quota-empty-block": "the quota's answer",
+    article.CPU_CLAIM: "the share of CPU",
+    "eviction-order": "the eviction order",
+}
+"""The article's five findings, by the claim whose effect shows them."""
+RATIO_EFFECT = "percent(ratio)"
+TIME_LABEL = "Time until the last pod is evicted (median)"
+TIME_TOPIC = "the time until the last eviction"
+TIME_QUANTITY = "evicted after"
+LAST_POD = "evict-gua-emp"
+
+
+@frozen(kw_only=True)
+class Outcome:
+    """What the lab and the article found for a cell. ``agrees`` is None unless both have a value."""
+
+    text: str
+    good: bool | None = None
+    published: str = ""
+    agrees: bool | None = None
+
+
+@frozen(kw_only=True)
+class Finding:
+    """A row with an outcome for each cell. It has a ``topic`` if the article has a value for any of them."""
+
+    label: str
+    stage: str
+    outcomes: Sequence[Outcome]
+    topic: str = ""
+
+
+def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[Finding]:
+    """Return a row for each effect measured on any of these cells, bad effects first."""
+    findings = []
+    for claim in analysis.claims:
+        if row := analysis.evaluate_effect(claim, cells):
+            findings.append(_build_finding(analysis, claim, row, cells))
+    findings.sort(key=lambda finding: all(outcome.good is not False for outcome in finding.outcomes))
+    if any(finding.topic and finding.stage == "eviction" for finding in findings):
+        attempts = analysis.index_attempts("eviction")
+        outcomes = [_compare_time(attempts.get(cell.name), cell) for cell in cells]
+        findings.append(Finding(label=TIME_LABEL, stage="eviction", outcomes=outcomes, topic=TIME_TOPIC))
+    return findings
+
+
+def is_near(measured: float, published: Sequence[float]) -> bool:
+    """Return whether a number is in the published range, or within the tolerance of its nearer end."""
+    nearest = min(max(measured, min(published)), max(published))
+    return math.isclose(measured, nearest, rel_tol=TOLERANCE)
+
+
+def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
+    outcomes = [Outcome(text=text, good=good) for text, good in row.texts]
+    plain = Finding(label=row.label, stage=row.stage, outcomes=outcomes)
+    if claim.id not in TOPICS or not article_values.has_same_pods(analysis.group.comparisons[claim.stage]):
+        return plain
+    attempts = analysis.index_attempts(claim.stage)
+    compared = []
+    for cell, outcome in zip(cells, outcomes, strict=True):
+        attempt = attempts.get(cell.name)
+        view = attempt.view if attempt else None
+        compared.append(_compare_effect(claim, cell, view or {}, outcome))
+    if not any(outcome.published for outcome in compared):
+        return plain
+    return replace(plain, outcomes=compared, topic=TOPICS[claim.id])
+
+
+def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: Outcome) -> Outcome:
+    assert claim.effect is not None
+    published_view = article_values.build_view(article_values.get_points(cell))
+    if claim.effect.show == RATIO_EFFECT:
+        return _compare_ratio(view.get("ratio"), published_view["ratio"], outcome)
+    published = evaluate_expression(claim.effect.show, cell, published_view)
+    # The user may have edited the effect, and the rule for other measured numbers is unknown.
+    if published.reason or claim.stage == "cpu":
+        return outcome
+    text, _ = evaluate_effect(claim, cell, published_view)
+    measured = evaluate_expression(claim.effect.show, cell, view)
+    agrees = None if measured.reason else measured.value == published.value
+    return replace(outcome, published=text, agrees=agrees)
+
+
+def _compare_ratio(measured: object, published: float | None, outcome: Outcome) -> Outcome:
+    if published is not None:
+        outcome = replace(outcome, published=f"{published:.1%}")
+    if not isinstance(measured, int | float):
+        return outcome
+    # The article has one decimal. Near a threshold of its claim, the effect has more.
+    text = max(outcome.text, f"{measured:.1%}", key=len)
+    agrees = None if published is None else is_near(measured, [published])
+    return replace(outcome, text=text, agrees=agrees)
+
+
+def _compare_time(attempt: Reading | None, cell: Cell) -> Outcome:
+    points = article_values.get_points(cell)
+    published = article_values.list_numbers(points, "eviction", LAST_POD, TIME_QUANTITY)
+    seconds = _compute_last_eviction(attempt)
+    outcome = Outcome(text=NOT_MEASURED if seconds is None else f"{seconds:.1f} s")
+    if not published:
+        return outcome
+    agrees = None if seconds is None else is_near(seconds, published)
+    return replace(outcome, published=article_values.format_range(published, "{:.1f}") + " s", agrees=agrees)
+
+
+def _compute_last_eviction(attempt: Reading | None) -> float | None:
+    """Return the median of the repetitions, or None unless each has a time for every pod."""
+    if attempt is None or attempt.observation is None:
+        return None
+    by_repetition: dict[int, list[float]] = {}
+    for value in by_name[attempt.stage].values(attempt.observation):
+        if value.quantity != TIME_QUANTITY:
+            continue
+        if not isinstance(value.value, int | float):
+            return None
+        by_repetition.setdefault(value.repetition, []).append(value.value)
+    if not by_repetition:
+        return None
+    return median(max(times) for times in by_repetition.values())
