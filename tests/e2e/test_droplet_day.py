@@ -4,6 +4,7 @@ The droplets replay stored output, so no node boots. test_k3s_machines.py has th
 """
 
 import csv
+import html
 import json
 import os
 import re
@@ -30,10 +31,13 @@ RATIO = "CPU against the first pod"
 
 
 def read_readme_commands():
-    """Return the README's commands from the one that sets the token up to the summary."""
+    """Return the README's full run on droplets, and the two commands that follow the full run in its first screen."""
     blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
-    first = next(index for index, block in enumerate(blocks) if "DIGITALOCEAN_TOKEN" in block)
-    return "".join(blocks[first : blocks.index("lab summary\n") + 1])
+    on_droplets = next(block for block in blocks if "DIGITALOCEAN_TOKEN" in block)
+    together = next(block for block in blocks if "lab summary" in block)
+    full_run, one_stage, summary = re.findall(r"^lab [^#\n]*[^#\s]", together, re.MULTILINE)
+    assert full_run in on_droplets
+    return f"{on_droplets}{one_stage}\n{summary}\n"
 
 
 @pytest.fixture
@@ -68,6 +72,27 @@ def find_ratios(diff):
     return {tuple(row["cells"]): (row["a"], row["b"]) for row in diff["values"] if row["quantity"] == RATIO}
 
 
+def assert_article_is_beside_the_droplets(markdown, page):
+    markdown = markdown.partition("## Other results")[0]
+    rows = [[text.strip() for text in line.split("|")[1:-1]] for line in markdown.splitlines() if line.startswith("|")]
+    assert rows[0][1:] == LABELS
+    assert [row[1:] for row in rows if "in the article" in row[0]] == [
+        ["BestEffort", "Burstable"],
+        ["1000", "-"],
+        ["refuses it", "admits it"],
+        ["**14.3% (differs)**", "99.8%"],
+        ["unchanged", "unchanged"],
+        ["**19.5 to 29.9 s (differs)**"] * 2,
+    ]
+    page = html.unescape(page.partition('<section id="other-results"')[0])
+    for label, value in zip(LABELS, ("14.3%", "99.8%"), strict=True):
+        assert re.search(f'<td data-version="{re.escape(label)}".*article.*{value}', page)
+    for text in (markdown, page):
+        assert "Your results disagree with the article on the share of CPU (1.34) and the time" in text
+        assert "from the article's in the busy neighbour between measurements (stopped instead of running)." in text
+        assert "matched by minor version" not in text
+
+
 @pytest.mark.exhaustive
 def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_first(clone, tmp_path, capfd):
     def lab(*arguments):
@@ -100,7 +125,10 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
     assert [place for place, run in runs.items() if run != own[0]["run"]] == [(LABELS[1], "cpu")]
 
     pages = [(clone / name).read_text() for name in ("results/summary.md", "page.html")]
-    for text in (printed, *pages, lab("diff", *VERSIONS, "-o", "markdown")):
+    for text in pages:
+        assert re.findall(r"[❌✅✗✓] ([\d.]+%)", text)[:2] == [f"{affected:.1%}", f"{fixed:.1%}"]
+    assert_article_is_beside_the_droplets(*pages)
+    for text in (printed, lab("diff", *VERSIONS, "-o", "markdown")):
         assert re.findall(r"[❌✅✗✓] (\d+%)", text)[:2] == percentages[:2]
     suites = ElementTree.parse(clone / "claims.xml").iter("testsuite")
     assert [suite.get("name") for suite in suites][:2] == CELLS
