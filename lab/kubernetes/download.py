@@ -1,7 +1,8 @@
 """Downloads release files, retries transient errors and verifies published checksums.
 
-A failed connection may be a passing fault, or the machine may have no internet access. So a server first has to answer
-once, within ``FIRST_ANSWER_S``. If it does, its downloads get all retries. If not, this command does not ask it again.
+A failed connection may be a passing fault, or the machine may have no internet access. To reach another source sooner,
+such as a build, a server first has to answer once, within ``FIRST_ANSWER_S``. If it does, its downloads get all
+retries. If not, this command takes the other source. A file without another source always gets all retries.
 """
 
 from __future__ import annotations
@@ -54,8 +55,9 @@ class DownloadError(NodeError):
 class Downloader:
     """A client for release servers. Its methods raise DownloadError if a request fails."""
 
-    def __init__(self, progress: Callable[[str], None] = lambda _: None) -> None:
+    def __init__(self, progress: Callable[[str], None] = lambda _: None, *, has_other_source: bool = False) -> None:
         self._progress = progress
+        self._has_other_source = has_other_source
         # As an attribute, it also reaches a child process that is spawned instead of forked.
         self._first_contacts = FIRST_CONTACTS
 
@@ -97,7 +99,8 @@ class Downloader:
             )
 
     def _retry(self, url: str, request: Callable[[], T]) -> T:
-        self.require_server(url)
+        if self._has_other_source:
+            self.require_server(url)
         delays_s = iter(RETRY_DELAYS_S)
         while True:
             try:

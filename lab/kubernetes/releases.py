@@ -212,7 +212,7 @@ class Releases:
         self._cache = cache.absolute()
         self._artifacts = artifacts
         self._progress = progress
-        self._downloader = Downloader(progress)
+        self._impatient_downloader = Downloader(progress, has_other_source=True)
 
     def version(self, text: str, distro: str = "upstream") -> str:
         """Resolve a version, or register a custom build if ``text`` is a path."""
@@ -281,9 +281,11 @@ class Releases:
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
         """Return the description and CPU seconds of the build that :meth:`get` would run, if any.
 
-        A run calls this before it starts the processes of its cells. It contacts the server even for a product that
-        has no build, so that those processes inherit the outcome and do not each wait for an unreachable server.
+        A run calls this before it starts the processes of its cells. It contacts the server even for etcd, whose other
+        source is no build, so that those processes inherit the outcome and do not each wait for an unreachable server.
         """
+        if not _has_other_source(product):
+            return None
         if product is ETCD:
             version = self._select_etcd(version)
         entry = self._locate_entry(product, version)
@@ -293,12 +295,12 @@ class Releases:
             return None
         checksums_url = product.locate(product.hashes or "bin/linux/amd64/kubelet.sha256", version)
         with suppress(DownloadError):
-            self._downloader.require_server(checksums_url)
+            self._impatient_downloader.require_server(checksums_url)
         if not product.build_cpu_s:
             return None
         url = product.locate(product.file or "bin/linux/amd64/kubelet", version)
         with suppress(DownloadError):
-            self._downloader.require_file(url)
+            self._impatient_downloader.require_file(url)
             return None
         title = "Kubernetes" if product is KUBERNETES else product.name
         return f"{title} {version} from its Go modules", product.build_cpu_s
@@ -334,7 +336,7 @@ class Releases:
             entry.unlink()
         reasons = []
         sources = {"artifacts": self._copy, "download": self._fetch}
-        if product.name in _list_builders():
+        if _has_other_source(product):
             sources["build"] = self._compile
         last_origin = list(sources)[-1]
         for origin, source in sources.items():
@@ -383,18 +385,19 @@ class Releases:
 
     def _fetch(self, entry: Path, product: Product, version: str) -> None:
         """Download the official release and verify its published SHA-256."""
+        downloader = self._impatient_downloader if _has_other_source(product) else Downloader(self._progress)
         downloads = self._locate_downloads(entry)
         downloads.mkdir(parents=True, exist_ok=True)
         if not product.file:
             for name in KUBERNETES_COMPONENTS:
                 url = product.locate(f"bin/linux/amd64/{name}", version)
-                self._downloader.fetch_verified(url, f"{url}.sha256", downloads / name)
+                downloader.fetch_verified(url, f"{url}.sha256", downloads / name)
             for name in KUBERNETES_COMPONENTS:
                 (downloads / name).rename(entry / name)
             return
         url = product.locate(product.file, version)
         asset = downloads / url.rpartition("/")[2]
-        self._downloader.fetch_verified(url, product.locate(product.hashes, version), asset)
+        downloader.fetch_verified(url, product.locate(product.hashes, version), asset)
         if not product.member:
             asset.rename(entry / asset.name)
             return
@@ -417,6 +420,11 @@ def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
         KUBE_PROXY.name: build.build_kube_proxy,
         COREDNS.name: build.build_coredns,
     }
+
+
+def _has_other_source(product: Product) -> bool:
+    """Return whether a product can be obtained if its download fails."""
+    return product.name in _list_builders()
 
 
 def _explain_unavailable(product: Product, version: str) -> str:

@@ -4,16 +4,18 @@ import hashlib
 import socket
 import sys
 import threading
+import time
 from functools import partial
 from http.server import BaseHTTPRequestHandler
+from unittest.mock import patch
 
 import pytest
 
 from lab.core.children import Child
 from lab.core.model import NodeError
-from lab.kubernetes import download
+from lab.kubernetes import build, download
 from lab.kubernetes.k3s import K3S_PRODUCT
-from lab.kubernetes.releases import KUBERNETES, Releases, fetch_newest_patch
+from lab.kubernetes.releases import KUBE_PROXY, KUBERNETES, Releases, fetch_newest_patch
 from lab.nodes.digitalocean import api, firewall
 from tests.helpers.servers import AUTHORITY, Tunnel, serve
 
@@ -22,6 +24,8 @@ FILES = {
     "k3s": b"program",
     "sha256sum-amd64.txt": hashlib.sha256(b"program").hexdigest().encode(),
     "kubelet": b"program",
+    "kube-proxy": b"program",
+    "kube-proxy.sha256": hashlib.sha256(b"program").hexdigest().encode(),
     "stable-1.38.txt": b"v1.38.4",
     "account": b'{"account": {"status": "active"}}',
     "address": b"198.51.100.4",
@@ -62,6 +66,12 @@ def open_releases(cache):
 
 def get_k3s(cache):
     return open_releases(cache).get(K3S_PRODUCT, VERSION)["k3s"].read_bytes()
+
+
+def get_kube_proxy(releases):
+    """Return it from the server, or fail at its other source."""
+    with patch.object(build, "build_kube_proxy", side_effect=NodeError("no Go")):
+        return releases.get(KUBE_PROXY, "v1.37.1")["kube-proxy"].read_bytes()
 
 
 def get_account(_cache):
@@ -119,14 +129,14 @@ def test_an_error_has_the_underlying_reason(tmp_path, monkeypatch, client, varia
 @pytest.mark.parametrize("answered", [0, 1, 2])
 def test_dropped_connections_are_retried(tmp_path, server, answered):
     server.faults = [None] * answered + ["drop", "drop"]
-    assert get_k3s(tmp_path) == b"program"
+    assert get_kube_proxy(open_releases(tmp_path)) == b"program"
     assert server.faults == []
 
 
 def test_a_first_connection_that_hangs_is_retried(tmp_path, server, monkeypatch):
     monkeypatch.setattr(download, "FIRST_CONNECT_S", 1)
     server.faults = ["hang"]
-    assert get_k3s(tmp_path) == b"program"
+    assert get_kube_proxy(open_releases(tmp_path)) == b"program"
 
 
 def test_a_dropped_connection_does_not_announce_a_build(tmp_path, server):
@@ -136,9 +146,8 @@ def test_a_dropped_connection_does_not_announce_a_build(tmp_path, server):
 
 def test_a_server_that_has_answered_is_asked_again_after_a_failure(tmp_path, server):
     server.faults = [None, "drop", "drop", "drop"]
-    with pytest.raises(NodeError, match="EOF"):
-        get_k3s(tmp_path)
-    assert get_k3s(tmp_path) == b"program"
+    assert "EOF" in report_failure(open_releases(tmp_path))
+    assert get_kube_proxy(open_releases(tmp_path)) == b"program"
 
 
 def test_a_lookup_that_hangs_is_given_up(tmp_path, monkeypatch):
@@ -150,20 +159,36 @@ def test_a_lookup_that_hangs_is_given_up(tmp_path, monkeypatch):
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
     monkeypatch.setattr(download, "FIRST_ANSWER_S", 0.1)
-    with pytest.raises(NodeError, match=r"no answer within 0.1 s"):
-        get_k3s(tmp_path)
+    assert "no answer within 0.1 s" in report_failure(open_releases(tmp_path))
     finished.set()
+
+
+def test_a_download_without_another_source_waits_for_a_slow_network(tmp_path, monkeypatch):
+    look_up = socket.getaddrinfo
+
+    def look_up_slowly(*args):
+        time.sleep(0.1)
+        return look_up(*args)
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up_slowly)
+    monkeypatch.setattr(download, "FIRST_ANSWER_S", 0.01)
+    # The same server has just been given up for a product that has a build.
+    assert "no answer within" in report_failure(open_releases(tmp_path))
+
+    assert open_releases(tmp_path).plan_build(K3S_PRODUCT, VERSION) is None
+    assert get_k3s(tmp_path) == b"program"
+    assert fetch_newest_patch("v1.38") == "v1.38.4"
 
 
 def report_failure(releases):
     with pytest.raises(NodeError) as caught:
-        releases.get(K3S_PRODUCT, VERSION)
+        get_kube_proxy(releases)
     return str(caught.value)
 
 
 def test_an_unreachable_server_is_asked_for_no_other_version_and_by_no_other_process(tmp_path, server):
     server.faults = ["drop"] * 3
-    open_releases(tmp_path).plan_build(K3S_PRODUCT, "v1.34.12+k3s1")
+    open_releases(tmp_path).plan_build(KUBE_PROXY, "v1.34.12")
 
     child = Child(partial(report_failure, open_releases(tmp_path)), fork=False)
     child.start()
@@ -182,13 +207,14 @@ def test_a_server_that_redirects_to_an_unreachable_one_is_unreachable(tmp_path, 
 
     server.faults = ["drop"] * 3
     with serve(Redirect) as front:
-        monkeypatch.setenv("LAB_K3S_MIRROR", front.url)
+        monkeypatch.setenv("LAB_KUBERNETES_MIRROR", front.url)
         assert "cannot be reached" in report_failure(open_releases(tmp_path))
 
 
-def test_an_unreachable_server_does_not_affect_another(tmp_path, monkeypatch):
+def test_an_unreachable_server_does_not_affect_another(tmp_path, server, monkeypatch):
     with serve(Handler) as blocked:
         blocked.faults = ["drop"] * 3
         monkeypatch.setenv("LAB_KUBERNETES_MIRROR", blocked.url)
         assert open_releases(tmp_path).plan_build(KUBERNETES, "v1.37.1")
-    assert get_k3s(tmp_path) == b"program"
+    monkeypatch.setenv("LAB_KUBERNETES_MIRROR", server.url)
+    assert get_kube_proxy(open_releases(tmp_path)) == b"program"

@@ -65,7 +65,7 @@ def test_version_spellings_are_resolved():
 
 def test_the_newest_release_of_an_unknown_minor_version_is_looked_up(mirror, monkeypatch):
     folder, address = mirror
-    with pytest.raises(UsageError, match=r"stable-1.38.txt cannot be reached.*known releases: v1"):
+    with pytest.raises(UsageError, match=r"stable-1.38.txt failed: .*Connection refused.*known releases: v1"):
         find_version("1.38")
     monkeypatch.setenv("LAB_KUBERNETES_MIRROR", address)
     with pytest.raises(UsageError, match=r"no release of v1.38 yet.*returned 404"):
