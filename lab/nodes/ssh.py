@@ -366,7 +366,8 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, byte
         err = readers.submit(channel.makefile_stderr("rb").read)
         # A command may exit without reading all of its input.
         with contextlib.suppress(OSError):
-            channel.sendall(stdin)
+            # After each packet, paramiko slices off what it has sent. For bytes, that copies all the rest.
+            channel.sendall(memoryview(stdin))  # type: ignore[arg-type]  # The stubs allow only bytes.
             channel.shutdown_write()
         stdout = wait_for_result(out)
         stderr = wait_for_result(err)

@@ -39,9 +39,10 @@ class Stream:
         """Return the complete lines that have arrived since the last call."""
         channel = self._channel
         has_ended = channel.closed or channel.eof_received
+        chunks = [self._unfinished]
         while channel.recv_ready():
-            self._unfinished += channel.recv(CHUNK_BYTES)
-        *lines, self._unfinished = self._unfinished.split(b"\n")
+            chunks.append(channel.recv(CHUNK_BYTES))
+        *lines, self._unfinished = b"".join(chunks).split(b"\n")
         if has_ended:
             self._unfinished = b""
             self._begin_restart(channel)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import random
 import re
 import shutil
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -17,6 +19,8 @@ from lab.nodes.local import provider as local
 from tests.e2e.fake_control_plane import ControlPlane
 from tests.nodes.cloud import Cloud
 
+K3S_MIB = 78
+"""The size of k3s 1.37 (k3s-io/k3s#14509)."""
 ENABLE_CLOUD_INIT = """
 systemctl enable cloud-init-main cloud-init-local cloud-init-network cloud-config cloud-final
 systemctl add-wants multi-user.target cloud-init.target
@@ -39,10 +43,21 @@ systemd-run --quiet sh -c '
 
 
 def publish_fake_k3s(folder: Path, *versions: str) -> Path:
-    """Fill an artifacts folder with the fake as the k3s release of these versions."""
+    """Fill an artifacts folder with the fake as the k3s release of these versions.
+
+    It is a zip application, so that it has the size of k3s and Python still reads only the script.
+    """
+    script = Path(__file__).with_name("fake_k3s.py").read_text()
+    shebang = script.splitlines(keepends=True)[0]
+    padding = random.Random(0).randbytes(K3S_MIB << 20)
     for version in versions:
-        (folder / f"{version}+k3s1").mkdir()
-        shutil.copy(Path(__file__).with_name("fake_k3s.py"), folder / f"{version}+k3s1" / "k3s")
+        program = folder / f"{version}+k3s1" / "k3s"
+        program.parent.mkdir()
+        program.write_text(shebang)
+        with zipfile.ZipFile(program, "a") as archive:
+            archive.writestr("__main__.py", script)
+            archive.writestr("padding", padding)
+        program.chmod(0o755)
     return folder
 
 

@@ -8,6 +8,7 @@ from contextlib import closing
 from dataclasses import replace
 from types import SimpleNamespace
 
+import paramiko
 import pytest
 
 from lab.core.model import NodeError, TransportError, WaitTimeout, mask_secrets
@@ -137,3 +138,21 @@ def test_a_damaged_upload_is_an_error(sshd, host, tmp_path):
     sshd.answers["sha256sum"] = Answer(f"{'0' * 64}  /opt/kubelet\n")
     with pytest.raises(NodeError, match="checksum mismatch after uploading /opt/kubelet"):
         host.put({"/opt/kubelet": tmp_path / "kubelet"})
+
+
+def test_an_upload_is_not_copied_for_each_packet(sshd, host, monkeypatch):
+    """With a copy of the rest after each packet, k3s took 48 CPU seconds."""
+    upload = bytes(range(256)) * 4096
+    send = paramiko.Channel.send
+    buffers = []
+
+    def record_buffer(channel, rest):
+        buffers.append(memoryview(rest).obj)
+        return send(channel, rest)
+
+    monkeypatch.setattr(paramiko.Channel, "send", record_buffer)
+    host.run(Command(argv=("tar",), stdin=upload))
+
+    assert sshd.received[-1].stdin == upload
+    assert len(buffers) > 1
+    assert all(buffer is upload for buffer in buffers)
