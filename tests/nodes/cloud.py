@@ -324,52 +324,71 @@ def error(status: int, name: str, message: str) -> tuple[int, Any]:
     return status, {"id": name, "message": message}
 
 
+class Handler(BaseHTTPRequestHandler):
+    """Answers for the ``cloud`` of its server."""
+
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def handle_any(self) -> None:
+        cloud = self.server.cloud
+        status, answer = self.act(self.read_body())
+        is_created = self.command == "POST" and status < 400
+        if is_created and cloud.interrupt_at == self.api_path:
+            os.kill(os.getpid(), signal.SIGINT)
+            time.sleep(1)
+        if is_created and self.api_path in cloud.lost_responses:
+            self.close_connection = True
+        elif cloud.proxy_page is not None:
+            self.respond(200, cloud.proxy_page)
+        else:
+            self.respond(status, answer)
+
+    do_GET = do_POST = do_DELETE = handle_any
+
+    @property
+    def api_path(self) -> str:
+        return urlsplit(self.path).path.removeprefix("/v2/")
+
+    def read_body(self) -> bytes:
+        return self.rfile.read(int(self.headers.get("Content-Length", 0)))
+
+    def act(self, text: bytes) -> tuple[int, bytes]:
+        """Pass the request to the account, and return the status and body of its response."""
+        cloud = self.server.cloud
+        url = urlsplit(self.path)
+        query = {name: values[0] for name, values in parse_qs(url.query).items()}
+        status, data = error(401, "unauthorized", "Unable to authenticate you")
+        if self.headers["Authorization"] == f"Bearer {TOKEN}":
+            status, data = cloud.answer(self.command, self.api_path, query, json.loads(text or "{}"))
+        answer = b"" if data is None else json.dumps(data).encode()
+        if DESCRIPTION:
+            cloud.against_description += validate(self.command, url.path, query, text, status, answer)
+        return status, answer
+
+    def respond(self, status: int, answer: bytes) -> None:
+        self.send_response(status)
+        if status == 429:
+            self.send_header("Retry-After", "0")
+        if 300 <= status < 400:
+            self.send_header("Location", self.path)
+        if answer:
+            self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(answer)))
+        self.end_headers()
+        self.wfile.write(answer)
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
 @contextmanager
 def serving(cloud: Cloud) -> Iterator[str]:
     """Serve the mock and yield its endpoint, for LAB_DIGITALOCEAN_API."""
-
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-        disable_nagle_algorithm = True
-
-        def handle_any(self) -> None:
-            url = urlsplit(self.path)
-            text = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            query = {name: values[0] for name, values in parse_qs(url.query).items()}
-            path = url.path.removeprefix("/v2/")
-            status, data = error(401, "unauthorized", "Unable to authenticate you")
-            if self.headers["Authorization"] == f"Bearer {TOKEN}":
-                status, data = cloud.answer(self.command, path, query, json.loads(text or "{}"))
-            is_created = self.command == "POST" and status < 400
-            if is_created and cloud.interrupt_at == path:
-                os.kill(os.getpid(), signal.SIGINT)
-                time.sleep(1)
-            if is_created and path in cloud.lost_responses:
-                self.close_connection = True
-                return
-            answer = b"" if data is None else json.dumps(data).encode()
-            if DESCRIPTION:
-                cloud.against_description += validate(self.command, url.path, query, text, status, answer)
-            if cloud.proxy_page is not None:
-                status = 200
-                answer = cloud.proxy_page
-            self.send_response(status)
-            if status == 429:
-                self.send_header("Retry-After", "0")
-            if answer:
-                self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(answer)))
-            self.end_headers()
-            self.wfile.write(answer)
-
-        do_GET = do_POST = do_DELETE = handle_any
-
-        def log_message(self, *_: Any) -> None:
-            pass
-
     if DESCRIPTION:
         description()
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    server.cloud = cloud
     server.daemon_threads = True
     Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     try:

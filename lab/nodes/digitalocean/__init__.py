@@ -12,6 +12,9 @@ is digitalocean/openapi, and "Terraform" is digitalocean/terraform-provider-digi
 * A new tag can be unknown to a firewall, and lists can lag.
   Action: Retries for a minute; searches for an unconfirmed resource for two minutes.
   Source: None found; the lab works either way.
+* A creation takes effect each time it arrives. The API does not redirect, and its errors are JSON with a ``message``.
+  Action: Repeats a POST only after a failure to connect, a 429 or a rejection. Any other error leaves its effect open.
+  Source: OpenAPI for the errors; none found for the rest.
 * A droplet is ``new`` and locked, then ``active`` with an address.
   Action: Polls it by ID.
   Source: Terraform, ``resource_droplet.go``
@@ -31,7 +34,7 @@ is digitalocean/openapi, and "Terraform" is digitalocean/terraform-provider-digi
   Action: Creates nothing. Otherwise, cleanup fails with exit code 6.
   Source: None found for an unknown tag.
 * Deletion is asynchronous, and may fail during another event. 404 means deleted.
-  Action: Repeats DELETE until 404.
+  Action: Repeats DELETE until 404, for every droplet with the node's name or tag.
   Source: digitalocean/godo#146; hashicorp/packer#1814; Terraform, ``resource_droplet.go``
 * A size above the account's tier is unlisted, or refused as "currently restricted".
   Action: Suggests another size.

@@ -6,7 +6,7 @@ Only ``Manager.get_data`` is used: the library's resource objects fall back to t
 from __future__ import annotations
 
 import os
-from typing import Any, cast
+from typing import Any, Self, cast
 from urllib.parse import urlsplit
 
 import digitalocean
@@ -24,6 +24,7 @@ CALL_S = 20.0
 CREATE_REQUEST_S = 60.0
 """Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
 NOT_FOUND = 404
+REQUEST_TIMEOUT = 408
 UNPROCESSABLE = 422
 TOO_MANY_REQUESTS = 429
 
@@ -42,7 +43,7 @@ def end_point() -> str:
 
 
 class ApiError(NodeError):
-    """An error response, with its HTTP status."""
+    """An error response of the API itself, with its HTTP status."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
@@ -50,8 +51,8 @@ class ApiError(NodeError):
 
     @property
     def is_client_error(self) -> bool:
-        """Whether the request was rejected without effect. After a server error, it may have had one."""
-        return 400 <= self.status < 500
+        """Whether the request was rejected without effect. After a server error or a timeout, it may have had one."""
+        return 400 <= self.status < 500 and self.status != REQUEST_TIMEOUT
 
     @property
     def is_auth_error(self) -> bool:
@@ -60,10 +61,17 @@ class ApiError(NodeError):
 
 
 class _Retry(Retry):
-    """Retries GET and DELETE on transient errors, and POST only when rate limited."""
+    """Retries GET and DELETE on transient errors, and POST only if it was rate limited or could not connect."""
 
     def is_retry(self, method: str, status_code: int, has_retry_after: bool = False) -> bool:
         return status_code == TOO_MANY_REQUESTS or super().is_retry(method, status_code, has_retry_after)
+
+    def increment(self, method: str | None = None, *args: Any, **options: Any) -> Self:
+        # Behind a proxy or after a damaged TLS record, a lost response is an "other" error. urllib3 retries those
+        # regardless of allowed_methods, which rented a second droplet.
+        if method == POST and self.other != 0:
+            return self.new(other=0).increment(method, *args, **options)
+        return super().increment(method, *args, **options)
 
 
 class _Manager(digitalocean.Manager):  # type: ignore[misc]
@@ -74,6 +82,8 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
         self._timeout_s = timeout_s
         # Use an auth callback, because .netrc would override a plain header.
         self._session.auth = self._authorize
+        # After a redirect, requests would repeat a POST, or turn a DELETE into a GET.
+        self._session.max_redirects = 0
         retry = _Retry(
             retries,
             backoff_factor=1,
@@ -101,16 +111,24 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
         else:
             response = cast(requests.Response, super()._BaseAPI__perform_request(url, method, params))
         if not response.ok:
-            try:
-                message = response.json()["message"]
-            except (ValueError, LookupError, TypeError):
-                message = response.text[:200]
-            raise ApiError(f"{_describe(method, url)}: {response.status_code}: {message}", response.status_code)
+            raise _build_status_error(method, url, response)
         return response
 
 
 def _describe(method: str, path: str) -> str:
     return f"DigitalOcean, {method} {path.partition('?')[0]}"
+
+
+def _build_status_error(method: str, path: str, response: requests.Response) -> NodeError:
+    """Return an ApiError, unless the response is a proxy's, whose status does not tell what the API has done."""
+    prefix = f"{_describe(method, path)}: {response.status_code}"
+    try:
+        message = response.json()["message"]
+    except (ValueError, LookupError, TypeError):
+        if response.status_code != NOT_FOUND or response.content:
+            return NodeError(f"{prefix}, possibly from a proxy: {response.text[:200] or response.reason}")
+        message = response.reason
+    return ApiError(f"{prefix}: {message}", response.status_code)
 
 
 def _build_response_error(method: str, path: str, expected: str) -> NodeError:
@@ -128,6 +146,8 @@ class Client:
     def _call(self, method: str, path: str, params: JSON | None = None) -> JSON:
         try:
             data = self._manager.get_data(path, type=method, params=params)
+        except requests.TooManyRedirects as error:
+            raise _build_response_error(method, path, "no redirect") from error
         except OSError as error:
             raise NodeError(f"{_describe(method, path)}: request failed: {https.explain_failure(error)}") from error
         except (digitalocean.Error, AttributeError) as error:
@@ -142,7 +162,7 @@ class Client:
         return resource
 
     def create(self, path: str, key: str, **body: Any) -> JSON:
-        """Create a resource. It may exist even after an error, unless that was a 4xx response."""
+        """Create a resource. It may exist even after an error, unless the API has rejected the request."""
         return self._call_for_resource(POST, path, key, body)
 
     def post(self, path: str, **body: Any) -> None:

@@ -332,12 +332,18 @@ class DropletProvider(folders.FolderProvider):
 
     def delete_node(self, node_id: str) -> None:
         """See :class:`lab.nodes.contract.Provider`."""
+        cloud_name = self._find_name(node_id)
+        self._remove(cloud_name)
+
+    def _find_name(self, node_id: str) -> CloudName:
         known = set()
-        for cloud_name in self._find_names():
-            if cloud_name.node_id == node_id:
-                self._remove(cloud_name)
-                return
-            known.add(cloud_name.node_id)
+        try:
+            for cloud_name in self._find_names():
+                if cloud_name.node_id == node_id:
+                    return cloud_name
+                known.add(cloud_name.node_id)
+        except NodeError as error:
+            raise CleanupError(f"could not delete {node_id}: {error}. Retry with `lab down {node_id}`") from error
         known_ids = ", ".join(sorted(known)) or "none"
         raise UsageError(f"droplet {node_id!r} not found; known droplets: {known_ids}")
 

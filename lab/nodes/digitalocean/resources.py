@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
 from lab.core.frozen import frozen
-from lab.core.model import CleanupError, NodeError, ProviderRefusal
+from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal
 from lab.nodes.digitalocean.api import UNPROCESSABLE, ApiError, Client
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.names import CloudName
@@ -46,6 +47,12 @@ KEY = ResourceKind(path="account/keys", entry="ssh_key", entries="ssh_keys", tit
 TAG = ResourceKind(path="tags", entry="tag", entries="tags", title="tag")
 RESOURCE_KINDS = (DROPLET, FIREWALL, KEY, TAG)
 """In deletion order, so that a droplet is never without its firewall."""
+
+
+def _get_id(resource: JSON) -> str | int:
+    """Return the ID, or the name for a tag, which has no ID."""
+    resource_id: str | int = resource.get("id") or resource["name"]
+    return resource_id
 
 
 def _is_caused_by_lag(error: ApiError, kind: ResourceKind) -> bool:
@@ -97,6 +104,10 @@ class Resources:
     def _save(self) -> None:
         write_atomically(self._file, json.dumps({"name": self.name, "asked": self.requested}))
 
+    def _record(self, kind: ResourceKind, request: Request) -> None:
+        self.requested[kind.path] = request
+        self._save()
+
     def check_delete_scope(self) -> None:
         """Raise ProviderRefusal if the token cannot delete droplets."""
         try:
@@ -112,30 +123,30 @@ class Resources:
     def create(self, kind: ResourceKind, **settings: Any) -> str | int:
         """Create a resource and return its ID. Each request is recorded before it is sent."""
 
-        def probe() -> tuple[str | int | None, str]:
-            self.requested[kind.path] = Request(None, time.time())
-            self._save()
+        def send() -> JSON:
             try:
-                resource = self.client.create(kind.path, kind.entry, name=self.name, **settings)
+                return self.client.create(kind.path, kind.entry, name=self.name, **settings)
+            finally:
+                # The lag counts from here, because a slow request may have arrived only now.
+                self._record(kind, Request(None, time.time()))
+
+        def probe() -> tuple[str | int | None, str]:
+            self._record(kind, Request(None, time.time()))
+            try:
+                resource = send()
             except ApiError as error:
                 if not error.is_client_error:
                     raise
-                del self.requested[kind.path]
-                self._save()
+                # The cleanup looks for a rejected resource once, and does not wait for it.
+                self._record(kind, Request())
                 if _is_caused_by_lag(error, kind):
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
-            return self._get_id(resource), ""
+            return _get_id(resource), ""
 
         description = f"DigitalOcean to recognize the new resources that the {kind.title} uses"
         resource_id = wait_until(description, probe, Deadline.after(API_RETRY_S), interval_s=POLL_S)
-        self.requested[kind.path] = Request(resource_id, time.time())
-        self._save()
-        return resource_id
-
-    def _get_id(self, resource: dict[str, Any]) -> str | int:
-        """Return the ID, or the name for a tag, which has no ID."""
-        resource_id: str | int = resource.get("id", self.name)
+        self._record(kind, Request(resource_id, time.time()))
         return resource_id
 
     def is_droplet_deleted(self) -> bool:
@@ -146,50 +157,89 @@ class Resources:
         return self.client.find(f"{DROPLET.path}/{request.resource_id}", DROPLET.entry) is None
 
     def remove(self) -> None:
-        """Delete all resources, starting with the droplet. Raise CleanupError if any remain."""
+        """Delete all resources, starting with the droplets. Raise CleanupError if any may remain."""
         failures = []
         for kind in RESOURCE_KINDS:
             if kind.path not in self.requested:
                 continue
+            deletion = _Deletion(self.client, self.name, kind, self.requested[kind.path])
             try:
-                probe = self._build_deletion_probe(kind)
-                wait_until(f"deletion of {self.name}", probe, Deadline.after(DELETE_S), interval_s=POLL_S)
+                wait_until(f"deletion of {self.name}", deletion.probe, Deadline.after(DELETE_S), interval_s=POLL_S)
             except NodeError as error:
-                label = self.requested[kind.path].resource_id or self.name
-                failures.append(f"{kind.title} {label}: {error}")
+                failures.append(f"{deletion.describe_remaining()}: {error}")
                 if kind is DROPLET:
-                    failures[0] += ". It may still be running and cost money; its firewall, key and tag were kept"
+                    failures[0] += (
+                        f". It may still be running and cost money; the firewall, SSH key and tag {self.name} were kept"
+                    )
                     break
         if failures:
             raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
 
-    def _build_deletion_probe(self, kind: ResourceKind) -> Callable[[], tuple[bool, str]]:
-        """Return a probe that retries deletion until the API confirms it."""
-        existed = False
 
-        def probe() -> tuple[bool, str]:
-            nonlocal existed
-            try:
-                resource_id = self.requested[kind.path].resource_id or self._find_id(kind)
-                if resource_id and self.client.delete(f"{kind.path}/{resource_id}"):
-                    existed = True
-                    # Only droplets are deleted asynchronously.
-                    return kind is not DROPLET, "it still exists"
-            except NodeError as error:
-                if isinstance(error, ApiError) and error.is_auth_error:
-                    raise
-                return False, str(error)
-            is_past_lag = self.requested[kind.path].is_past_lag()
-            return existed or is_past_lag, "it was requested and may still appear"
+class _Deletion:
+    """The deletion of a node's resources of one kind. Lists lag, so they only supply IDs and confirm no deletion."""
 
-        return probe
+    def __init__(self, client: Client, name: str, kind: ResourceKind, request: Request) -> None:
+        self._client = client
+        self._name = name
+        self._kind = kind
+        self._request = request
+        self._known = {request.resource_id} if request.resource_id else set()
+        self._accepted: set[str | int] = set()
+        self._deleted: set[str | int] = set()
+        self._errors: list[NodeError] = []
 
-    def _find_id(self, kind: ResourceKind) -> str | int | None:
-        """Look up the resource by name and remember its ID."""
-        resource_id = None
-        for resource in self.client.all(kind.path, kind.entries):
-            if resource["name"] == self.name:
-                resource_id = self._get_id(resource)
-                break
-        self.requested[kind.path] = Request(resource_id, self.requested[kind.path].time_s)
-        return resource_id
+    def _list_remaining(self) -> list[str | int]:
+        return sorted(self._known - self._deleted, key=str)
+
+    def describe_remaining(self) -> str:
+        """Name the resources whose deletion is not confirmed."""
+        labels = self._list_remaining() or [self._name]
+        return ", ".join(f"{self._kind.title} {label}" for label in labels)
+
+    def probe(self) -> tuple[bool, str]:
+        """Request the deletion of all that remains. Return whether the API has confirmed it, and the state."""
+        is_past_lag = self._request.is_past_lag()
+        self._errors = []
+        # Droplets cost money, so a known ID is not enough: a proxy may have repeated the request.
+        if self._kind is DROPLET or not self._known:
+            with self._collect_error():
+                self._search()
+        for resource_id in self._list_remaining():
+            with self._collect_error():
+                self._delete(resource_id, is_past_lag)
+        for error in self._errors:
+            if isinstance(error, ApiError) and error.is_auth_error:
+                raise error
+        if self._errors:
+            return False, str(self._errors[-1])
+        if self._accepted - self._deleted:
+            return False, "it still exists"
+        is_done = not self._list_remaining() if self._known else is_past_lag
+        return is_done, "it was requested and may still appear"
+
+    @contextmanager
+    def _collect_error(self) -> Iterator[None]:
+        """Keep one failed request from preventing the deletion of another droplet."""
+        try:
+            yield
+        except NodeError as error:
+            self._errors.append(error)
+
+    def _search(self) -> None:
+        """Learn the IDs of the resources with the node's name, and of the droplets with its tag."""
+        for resource in self._client.all(self._kind.path, self._kind.entries):
+            has_tag = self._kind is DROPLET and self._name in (resource.get("tags") or ())
+            if has_tag or resource["name"] == self._name:
+                self._known.add(_get_id(resource))
+
+    def _delete(self, resource_id: str | int, is_past_lag: bool) -> None:
+        if self._client.delete(f"{self._kind.path}/{resource_id}"):
+            self._accepted.add(resource_id)
+            # Only droplets are deleted asynchronously.
+            is_deleted = self._kind is not DROPLET
+        else:
+            # A 404 for a new resource is ambiguous: it is still invisible, or the response to its deletion was lost.
+            is_deleted = resource_id in self._accepted or is_past_lag
+        if is_deleted:
+            self._deleted.add(resource_id)

@@ -10,6 +10,7 @@ import time
 
 import pytest
 import yaml
+from urllib3.util import connection
 
 from lab.cli.main import main
 from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError, WaitTimeout, mask_secrets
@@ -19,40 +20,11 @@ from lab.nodes.digitalocean import api as digitalocean_api
 from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.digitalocean import resources
 from lab.nodes.digitalocean.provider import DropletOptions, DropletProvider
-from lab.nodes.host import Completed
 from tests.nodes.cloud import TOKEN, Cloud, serving
+from tests.nodes.digitalocean.clock import Clock
+from tests.nodes.digitalocean.machine import Machine
 
-OUTPUT = {"systemd-detect-virt": "kvm\n"}
 FIREWALL_ID = "00000000-0000-4000-8000-000000000103"
-
-
-class Machine:
-    """A fake SSH connection to the droplet. ``cloud_init`` is the exit status of its first boot."""
-
-    cloud_init = 0
-    answers = True
-
-    def __init__(self, address, name):
-        self.address = address
-        self.name = name
-        self.files = {}
-        self.commands = []
-        self.is_closed = False
-
-    def wait_ready(self, deadline, interval_s):
-        if not self.answers:
-            raise WaitTimeout("timed out waiting for ssh")
-
-    def run(self, command):
-        self.commands.append(command.argv)
-        status = self.cloud_init if command.argv[0] == "cloud-init" else 0
-        return Completed(exit_status=status, stdout=OUTPUT.get(command.argv[0], ""), stderr="", seconds=0)
-
-    def put(self, files, mode, timeout_s):
-        self.files = files
-
-    def close(self):
-        self.is_closed = True
 
 
 @pytest.fixture
@@ -193,7 +165,7 @@ def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp
     with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), open_node(provider):
         pytest.fail("the node must not start")
     assert is_empty(cloud)
-    assert ("GET", "droplets", {}) not in cloud.calls, "cleanup searched for a droplet whose creation was rejected"
+    assert cloud.calls.count(("GET", "droplets", {})) == 1, "cleanup waited for a droplet whose creation was rejected"
 
 
 @pytest.mark.parametrize("is_restricted", [True, False])
@@ -326,6 +298,88 @@ def test_a_failed_deletion_is_reported_and_down_completes_it(tmp_path, cloud, mo
     assert is_empty(cloud)
     with pytest.raises(UsageError):
         provider.delete_node(node.id)
+
+
+def add_droplet(cloud, name, tags):
+    cloud.answer("POST", "droplets", {}, {"name": name, "tags": tags, "size": "s-2vcpu-4gb"})
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("command", ["run", "down", "gc"])
+def test_every_droplet_with_the_nodes_tag_is_deleted_before_the_firewall(tmp_path, cloud, monkeypatch, command):
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path))
+    firewalls = []
+    cloud.on_droplet_deleted = lambda _: firewalls.extend(cloud.resources["firewalls"])
+    with open_node(make(tmp_path), expires_s=time.time() - 5, keep=command != "run") as node:
+        (tag,) = cloud.resources["tags"]
+        add_droplet(cloud, tag, [tag])
+        add_droplet(cloud, "renamed", [tag])
+        add_droplet(cloud, "web", [f"{tag}-copy"])
+    if command != "run":
+        assert main(["down", node.id] if command == "down" else ["gc"]) == 0
+    assert {path: list_names(by_id) for path, by_id in cloud.resources.items() if by_id} == {"droplets": ["web"]}
+    assert firewalls == [FIREWALL_ID] * 3
+
+
+@pytest.mark.parametrize(
+    ("request_", "named", "left"),
+    [
+        (("DELETE", "droplets/104"), "droplet 104", ["104"]),
+        (("DELETE", "droplets/105"), "droplet 105", ["105"]),
+        (("GET", "droplets"), r"droplet nlab-\S+", ["105"]),
+    ],
+    ids=["own", "second", "list"],
+)
+def test_a_request_that_keeps_failing_stops_no_other_deletion(tmp_path, cloud, monkeypatch, request_, named, left):
+    Clock.install(monkeypatch)
+    monkeypatch.setattr(resources, "DELETE_S", 10 * resources.POLL_S)
+    provider = make(tmp_path)
+    with open_node(provider, keep=True) as node:
+        (tag,) = cloud.resources["tags"]
+        add_droplet(cloud, tag, [tag])
+    cloud.errors = {request_: [422] * 100}
+    with pytest.raises(CleanupError, match=f"resources: {named}: .*cost money"):
+        provider.delete_node(node.id)
+    assert list(cloud.resources["droplets"]) == left
+    assert all(cloud.resources.values())
+
+
+def test_an_undisturbed_teardown_waits_only_for_the_droplets_deletion(tmp_path, cloud, monkeypatch):
+    clock = Clock.install(monkeypatch)
+    cloud.delete_delay = 0
+    with open_node(make(tmp_path)):
+        start_s = clock.slept_s
+    assert clock.slept_s - start_s == pytest.approx(resources.POLL_S)
+
+
+def test_the_search_for_a_droplet_starts_when_its_request_has_failed(tmp_path, cloud, monkeypatch):
+    clock = Clock.install(monkeypatch)
+    cloud.lost_responses = {"droplets"}
+    cloud.on_droplet_created = lambda *_: clock.sleep(resources.LAG_S + 1)
+    with pytest.raises(NodeError, match="POST droplets"), open_node(make(tmp_path)):
+        pytest.fail("the node must not start")
+    assert is_empty(cloud)
+
+
+def test_a_node_that_cannot_be_looked_up_for_its_deletion_is_named(tmp_path, cloud):
+    cloud.errors = {("GET", "tags"): [422]}
+    with pytest.raises(CleanupError, match="could not delete web: "):
+        make(tmp_path).delete_node("web")
+
+
+def test_a_creation_that_could_not_connect_is_repeated(cloud, monkeypatch):
+    Clock.install(monkeypatch)
+    refusals = [ConnectionRefusedError()] * 2
+    connect = connection.create_connection
+
+    def refuse_at_first(*args, **options):
+        if refusals:
+            raise refusals.pop()
+        return connect(*args, **options)
+
+    monkeypatch.setattr(connection, "create_connection", refuse_at_first)
+    digitalocean_api.Client(TOKEN).create("tags", "tag", name="web")
+    assert (refusals, len(cloud.calls)) == ([], 1)
 
 
 @pytest.mark.parametrize("scope", ["tag:create", "firewall:create", "ssh_key:create", "droplet:create"])
