@@ -33,21 +33,32 @@ def describe_agreement(analysis: Analysis) -> str:
     """Say where the results disagree with the article. Columns of the reference beside the user's do not count."""
     cells = analysis.ordered_cells
     disagreements = []
+    gaps = []
     verdicts = []
     for finding in list_findings(analysis, cells):
         verdicts += [outcome.agrees for outcome in finding.outcomes]
         differing = [cell for cell, outcome in zip(cells, finding.outcomes, strict=True) if outcome.agrees is False]
         if differing:
             disagreements.append(f"{finding.topic} ({name_cells(differing, cells)})")
+        if failed := _list_failed_cells(analysis, finding, cells):
+            gaps.append(f"{finding.topic} ({name_cells(failed, cells)})")
     agreeing = verdicts.count(True)
     compared = agreeing + verdicts.count(False)
     if not compared:
         return ""
     subject = "The reference results" if analysis.group.is_reference else "Your results"
     tally = f"{agreeing} of {compared} compared"
+    caveat = f" Not compared, because the measurement gave no valid value: {_join(gaps)}." if gaps else ""
     if not disagreements:
-        return f"**{subject} agree with the article** in every value that both have here ({tally})."
-    return f"**{subject} disagree with the article on {_join(disagreements)}.** Values that agree: {tally}."
+        return f"**{subject} agree with the article** in every value that both have here ({tally}).{caveat}"
+    return f"**{subject} disagree with the article on {_join(disagreements)}.** Values that agree: {tally}.{caveat}"
+
+
+def _list_failed_cells(analysis: Analysis, finding: Finding, cells: Sequence[Cell]) -> list[Cell]:
+    """Return the cells for which the article has a value, and whose stage ran without giving one."""
+    attempts = analysis.index_attempts(finding.stage)
+    pairs = zip(cells, finding.outcomes, strict=True)
+    return [cell for cell, outcome in pairs if cell.name in attempts and outcome.published and outcome.agrees is None]
 
 
 def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:

@@ -16,6 +16,7 @@ from lab.report import article, article_values
 from lab.report.analysis import Analysis, EffectRow
 from lab.results.reading import Reading
 from lab.stages import by_name
+from lab.stages.eviction.observation import Evictions
 
 TOLERANCE = 0.1
 """By how much of the larger one two measured numbers may differ and still agree."""
@@ -128,8 +129,8 @@ def _compare_time(attempt: Reading | None, cell: Cell) -> Outcome:
 
 
 def _compute_last_eviction(attempt: Reading | None) -> float | None:
-    """Return the median of the repetitions, or None unless each has a time for every pod."""
-    if attempt is None or attempt.observation is None:
+    """Return the median of the repetitions, or None unless each is valid and has a time for every pod."""
+    if attempt is None or not isinstance(attempt.observation, Evictions) or not attempt.observation.is_valid:
         return None
     by_repetition: dict[int, list[float]] = {}
     for value in by_name[attempt.stage].values(attempt.observation):

@@ -121,6 +121,23 @@ def test_a_missing_value_neither_agrees_nor_disagrees(readings, stage):
     assert article_remarks.describe_agreement(analysis) == ""
 
 
+@pytest.mark.parametrize("held", [False, None])
+def test_the_time_does_not_count_unless_the_hog_held_its_target(readings, held):
+    reading = pick(readings, "eviction")
+    first, *others = reading.observation.repetitions
+    observation = replace(reading.observation, repetitions=(replace(first, held=held), *others))
+    assert compare([replace(reading, observation=observation)])[TIME] == [("not measured", "19.5 to 29.9 s", None)]
+
+
+def test_an_agreement_names_a_failed_measurement_but_not_one_that_never_ran(readings):
+    cpu = pick(readings, "cpu")
+    invalid = replace(cpu, view={**cpu.view, "ratio": None})
+    (analysis,), _ = analyse([pick(readings, "class"), pick(readings, "class", "v1.34.12"), invalid])
+    assert article_remarks.describe_agreement(analysis).endswith(
+        f"(2 of 2 compared). Not compared, because the measurement gave no valid value: {CPU} (1.36)."
+    )
+
+
 def test_a_version_that_the_article_lacks_is_not_compared(readings):
     newest = [reading for reading in readings if reading.cell.minor == 38]
     assert "article" not in summary.render(*analyse(newest))
