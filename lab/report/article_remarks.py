@@ -9,14 +9,14 @@ from lab.claims.language import Claim, evaluate_effect
 from lab.core.model import Cell
 from lab.report import article, article_values
 from lab.report.analysis import PLACEHOLDER, Analysis
-from lab.report.findings import TOLERANCE, Finding, list_findings
+from lab.report.findings import SHARE_NOISE, TOLERANCE, Finding, list_findings
 from lab.report.versions import name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 
 RULE = (
     f"A share of CPU or a time agrees if it is off the article's value or range by at most {TOLERANCE:.0%} "
-    "of the larger number; all else must be equal."
+    f"of the larger number, and a share also within {SHARE_NOISE * 100:.0f} percentage points; all else must be equal."
 )
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {

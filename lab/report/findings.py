@@ -20,6 +20,8 @@ from lab.stages.eviction.observation import Evictions
 
 TOLERANCE = 0.1
 """By how much of the larger one two measured numbers may differ and still agree."""
+SHARE_NOISE = 0.03
+"""A share of CPU varies by 0.015 between runs on an idle machine, so two of them can differ by twice that."""
 TOPICS = {
     article.EMPTY_BLOCK_CLAIM: "the QoS class",
     "kernel-empty-block": "`oom_score_adj`",
@@ -69,10 +71,10 @@ def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[Finding]:
     return findings
 
 
-def is_near(measured: float, published: Sequence[float]) -> bool:
+def is_near(measured: float, published: Sequence[float], noise: float = 0.0) -> bool:
     """Return whether a number is in the published range, or within the tolerance of its nearer end."""
     nearest = min(max(measured, min(published)), max(published))
-    return math.isclose(measured, nearest, rel_tol=TOLERANCE)
+    return math.isclose(measured, nearest, rel_tol=TOLERANCE, abs_tol=noise)
 
 
 def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
@@ -113,7 +115,7 @@ def _compare_ratio(measured: object, published: float | None, outcome: Outcome) 
         return outcome
     # The article has one decimal. Near a threshold of its claim, the effect has more.
     text = max(outcome.text, f"{measured:.1%}", key=len)
-    agrees = None if published is None else is_near(measured, [published])
+    agrees = None if published is None else is_near(measured, [published], SHARE_NOISE)
     return replace(outcome, text=text, agrees=agrees)
 
 

@@ -9,7 +9,7 @@ from lab.claims import history
 from lab.experiment import Experiment
 from lab.report import article_remarks, article_values, page, summary
 from lab.report.analysis import build_analyses
-from lab.report.findings import is_near, list_findings
+from lab.report.findings import SHARE_NOISE, is_near, list_findings
 from lab.report.selection import select
 from lab.results.reading import read_all
 from lab.stages import by_name
@@ -169,3 +169,8 @@ def test_other_pods_are_not_beside_the_article(readings, tmp_path, old, new, is_
         cpu = replace(cpu, stamp=replace(cpu.stamp, inputs=inputs))
     assert "article" not in summary.render(*analyse([cpu], experiment))
     assert compare([pick(readings, "class")], experiment)["the QoS class"] == [("BestEffort", "BestEffort", True)]
+
+
+@pytest.mark.parametrize(("share", "agrees"), [(0.12, True), (0.08, True), (0.143, False)])
+def test_a_share_within_the_variation_between_runs_agrees(share, agrees):
+    assert is_near(share, [0.106], SHARE_NOISE) is agrees
