@@ -15,7 +15,7 @@ from lab.results.store import Store
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
-EARLIER = {"0.7.1": "784077fe", "0.8.0": "a5d59e55", "0.9.0": "f0ac0366"}
+EARLIER = {"0.7.1": "784077fe", "0.8.0": "a5d59e55", "0.9.0": "f0ac0366", "0.10.1": "feb6c72d", "0.11.2": "0bdb8045"}
 """The commit of each release."""
 RUN = "20261227T000000Z-0000"
 """Newer than the runs of some of these releases, and older than those of others."""
