@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
+from collections.abc import Container, Iterator, Sequence
+from typing import NamedTuple
 
 from lab.answers.documents import Answer, Answers, Request, Source
+from lab.answers.outcomes import GONE, Outcome, State, list_containers
 from lab.answers.paths import ABSENT, PathDifference, compare_paths
 from lab.core.frozen import frozen
 from lab.core.model import JSON
+from lab.rules.messages import STRICT_ERRORS
 
 ACCEPTED = "accepted"
 REJECTED = "rejected"
 RESPONSE = "response"
 OUTCOME = "outcome"
+WARNINGS = "warnings"
 REPLICAS = "the number of admitted replicas"
 CLASS = "status.qosClass"
+CLASS_SUBJECT = "class (pod)"
 _OWNERS = {Source.DRY_RUN: "", Source.POD: "", Source.EVENTS: "event", Source.KUBELET: "kubelet"}
 _OF_A_MOMENT = ("status.conditions", "spec.taints")
 """The parts of a Node that follow the load on it."""
@@ -47,18 +52,48 @@ class Timing(enum.Enum):
     """It shows when the lab looked, as does the state of a container that keeps crashing."""
 
 
+class Direction(enum.IntEnum):
+    """Whether the second version rejects or ends a pod that the first did not, or the reverse."""
+
+    WORSE = -1
+    NEITHER = 0
+    BETTER = 1
+
+    @classmethod
+    def from_ranks(cls, old: int, new: int) -> Direction:
+        """Return the direction between two values of which the higher is the better one."""
+        if old == new:
+            return cls.NEITHER
+        return cls.WORSE if new < old else cls.BETTER
+
+
 @frozen(kw_only=True)
 class Difference:
     """A path at which two answers differ. ``file`` is the raw file of the second one."""
 
     request: Request
-    path: str
-    general_path: str
-    a: str
-    b: str
+    found: PathDifference
     impact: Impact
     timing: Timing
+    direction: Direction = Direction.NEITHER
+    words: tuple[str, ...] = ()
+    """What the cluster says about it: the reasons for a rejection, the new warnings, or the message in a status."""
     file: str
+
+    @property
+    def path(self) -> str:
+        """Where the answers differ."""
+        return self.found.path
+
+    @property
+    def a(self) -> str:
+        """The first value."""
+        return self.found.a
+
+    @property
+    def b(self) -> str:
+        """The second value."""
+        return self.found.b
 
     @property
     def is_timed(self) -> bool:
@@ -66,155 +101,182 @@ class Difference:
         return self.timing is not Timing.NONE
 
     @property
-    def reason(self) -> str:
-        """Why one of the API servers rejects the pod, if that is the difference."""
-        rejection = self.b if self.a == ACCEPTED else self.a
-        return rejection.removeprefix(f"{REJECTED}: ") if self.path == RESPONSE else ""
-
-    @property
-    def short_values(self) -> tuple[str, str]:
-        """Both values, without that reason."""
-        if self.path != RESPONSE:
-            return self.a, self.b
-        return (ACCEPTED, REJECTED) if self.a == ACCEPTED else (REJECTED, ACCEPTED)
-
-    @property
     def is_breaking(self) -> bool:
-        """Whether the second version rejects or ends the pod."""
-        return self.impact <= Impact.FAILURE and not self.is_relief
-
-    @property
-    def is_relief(self) -> bool:
-        """Whether it is the first version that rejects or ends the pod, and not the second."""
-        if self.path == REPLICAS:
-            return int(self.a) < int(self.b)
-        return self.impact <= Impact.FAILURE and self.b in (ACCEPTED, "Pending", "Running", "Succeeded")
+        """Whether only the second version rejects or ends the pod."""
+        return self.direction is Direction.WORSE
 
     @property
     def subject(self) -> str:
         """What it has in common with the same difference in other pods, such as ``Started (event)``."""
         if self.path == CLASS:
-            return "class (pod)"
+            return CLASS_SUBJECT
         owner = _OWNERS.get(self.request.source, self.request.source)
-        return f"{self.general_path} ({owner})" if owner else self.general_path
+        return f"{self.found.general_path} ({owner})" if owner else self.found.general_path
 
 
-_OUTCOME_TIMING = {Impact.REJECTION: Timing.NONE, Impact.FAILURE: Timing.RACE, Impact.REPORT: Timing.MOMENT}
-_Found = tuple[PathDifference, Impact, Timing]
-"""A difference, its impact, and its timing."""
+class _Rated(NamedTuple):
+    """A :class:`Difference` without its request."""
+
+    found: PathDifference
+    impact: Impact
+    timing: Timing = Timing.NONE
+    direction: Direction = Direction.NEITHER
+    words: tuple[str, ...] = ()
 
 
-def list_common(a: Answers, b: Answers) -> list[Request]:
-    """Return the requests that both attempts have answers to. The others were not made, or their pod was rejected."""
-    return [request for request in a.by_request if request in b.by_request]
+def pair_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> dict[Request, tuple[Answer, Answer]]:
+    """Return both answers to each request that both attempts made.
+
+    A list of pods also answers for a pod that it lacks, if that pod runs on the other side and is among the ``pods``
+    that both attempts were given. For a pod that the API server has rejected, the response already says so.
+    """
+    pairs = {}
+    for request in {**a.by_request, **b.by_request}:
+        old = a.by_request.get(request)
+        new = b.by_request.get(request)
+        is_up = any(answer and answer.outcome and answer.outcome.state is State.UP for answer in (old, new))
+        if is_up and (pods is None or request.pod in pods):
+            old = old or _find_absence(a, request)
+            new = new or _find_absence(b, request)
+        if old and new:
+            pairs[request] = old, new
+    return pairs
 
 
-def compare_answers(a: Answers, b: Answers) -> list[Difference]:
+def _find_absence(answers: Answers, request: Request) -> Answer | None:
+    dry_run = answers.by_request.get(Request(Source.DRY_RUN, request.pod))
+    if request.moment not in answers.pod_lists or (dry_run and dry_run.content["rejection"]):
+        return None
+    return Answer({}, answers.pod_lists[request.moment], GONE)
+
+
+def compare_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> list[Difference]:
     """Return the differences between the answers to the same requests, the worst first."""
     differences = []
-    for request in list_common(a, b):
-        second = b.by_request[request]
-        for found, impact, timing in _compare(request.source, a.by_request[request], second):
-            fields = found._asdict()
-            difference = Difference(request=request, **fields, impact=impact, timing=timing, file=second.file)
-            differences.append(difference)
+    for request, (old, new) in pair_answers(a, b, pods).items():
+        for rated in _compare(request.source, old, new):
+            differences.append(Difference(request=request, file=new.file, **rated._asdict()))
     return sorted(differences, key=lambda difference: difference.impact)
 
 
-def _compare(source: Source, a: Answer, b: Answer) -> Iterator[_Found]:
+def _compare(source: Source, a: Answer, b: Answer) -> Iterator[_Rated]:
     if source in (Source.DRY_RUN, Source.WORKLOAD):
         yield from _compare_responses(a.content, b.content)
     elif source is Source.QUOTA:
-        for found in compare_paths({REPLICAS: a.content["admitted"]}, {REPLICAS: b.content["admitted"]}):
-            yield found, Impact.REJECTION, Timing.NONE
+        old, new = (answer.content["admitted"] for answer in (a, b))
+        for found in compare_paths({REPLICAS: old}, {REPLICAS: new}):
+            yield _Rated(found, Impact.REJECTION, direction=Direction.from_ranks(old, new))
     elif source is Source.ACTION:
         # The stage declares whether an action was accepted. Its wording may quote the state of the moment.
         if (a.content["rejection"] is None) == (b.content["rejection"] is None):
-            yield from ((found, impact, Timing.MOMENT) for found, impact, _ in _compare_responses(a.content, b.content))
+            for rated in _compare_responses(a.content, b.content):
+                yield _Rated(rated.found, Impact.REPORT, Timing.MOMENT)
     elif source is Source.POD:
-        yield from _compare_pods(a.content, b.content)
+        yield from _compare_pods(a, b)
     elif source is Source.EVENTS:
         yield from _compare_events(a.content, b.content)
     else:
         for found in compare_paths(a.content, b.content):
-            yield found, Impact.REPORT, Timing.MOMENT if found.path.startswith(_OF_A_MOMENT) else Timing.NONE
+            yield _Rated(found, Impact.REPORT, Timing.MOMENT if found.path.startswith(_OF_A_MOMENT) else Timing.NONE)
 
 
-def _compare_responses(a: JSON, b: JSON) -> Iterator[_Found]:
-    old = _format_response(a)
-    new = _format_response(b)
-    if (old == ACCEPTED) != (new == ACCEPTED):
-        yield PathDifference(RESPONSE, RESPONSE, old, new), Impact.REJECTION, Timing.NONE
-        return
-    if old != new:
-        yield PathDifference("rejection", "rejection", old, new), Impact.REPORT, Timing.NONE
-    if a["warnings"] != b["warnings"]:
-        texts = ("; ".join(response["warnings"]) or ABSENT for response in (a, b))
-        yield PathDifference("warnings", "warnings", *texts), Impact.REPORT, Timing.NONE
-    for found in compare_paths(a.get("object", {}), b.get("object", {})):
-        yield found, _rate_path(found.path), Timing.NONE
+def _name(path: str, a: str, b: str) -> PathDifference:
+    return PathDifference(path, path, a, b)
 
 
-def _format_response(response: JSON) -> str:
-    reasons = response["rejection"]
+def _compare_responses(a: JSON, b: JSON) -> Iterator[_Rated]:
+    """A response with an unknown field is a rejection for kubectl, and has an object for a client that is not strict.
+
+    For example, a version that learns a field gives the object with it. If it rejects the value of that field, that is
+    only another reason for a rejection.
+    """
+    old = _list_strict_reasons(a)
+    new = _list_strict_reasons(b)
+    texts = (_format_response(old), _format_response(new))
+    are_both_stored = a["rejection"] is None and b["rejection"] is None
+    if old is None and new is not None:
+        yield _Rated(_name(RESPONSE, *texts), Impact.REJECTION, direction=Direction.WORSE, words=tuple(new))
+    elif are_both_stored:
+        yield from _compare_warnings(a["warnings"], b["warnings"])
+        for found in compare_paths(a.get("object", {}), b.get("object", {})):
+            yield _Rated(found, _rate_path(found))
+    elif old is not None and new is None:
+        yield _Rated(_name(RESPONSE, *texts), Impact.REJECTION, direction=Direction.BETTER, words=tuple(old))
+    else:
+        if old != new:
+            yield _Rated(_name("rejection", *texts), Impact.REPORT)
+        yield from (rated._replace(words=()) for rated in _compare_warnings(a["warnings"], b["warnings"]))
+
+
+def _list_strict_reasons(response: JSON) -> list[str] | None:
+    """Return why kubectl fails with this response, or None if it does not."""
+    if response["rejection"] is not None:
+        return list(response["rejection"])
+    return [warning for warning in response["warnings"] if warning.startswith(STRICT_ERRORS)] or None
+
+
+def _format_response(reasons: Sequence[str] | None) -> str:
     return ACCEPTED if reasons is None else f"{REJECTED}: {'; '.join(reasons)}"
 
 
-def _rate_path(path: str) -> Impact:
-    if path == CLASS:
-        return Impact.RESOURCES
-    return Impact.FIELD if path.startswith("spec.") else Impact.REPORT
-
-
-def _compare_pods(a: JSON, b: JSON) -> Iterator[_Found]:
-    """If the outcomes differ, so does most of the status, which then adds nothing."""
-    statuses = [pod.get("status", {}) for pod in (a, b)]
-    old, new = map(describe_outcome, statuses)
+def _compare_warnings(old: Sequence[str], new: Sequence[str]) -> Iterator[_Rated]:
     if old != new:
-        impact = min(map(_rate_outcome, statuses))
-        yield PathDifference(OUTCOME, OUTCOME, old, new), impact, _OUTCOME_TIMING[impact]
-    is_steady = _is_steady(a) and _is_steady(b)
-    for found in compare_paths(a, b):
-        impact = _rate_path(found.path)
+        texts = ("; ".join(warnings) or ABSENT for warnings in (old, new))
+        added = tuple(warning for warning in new if warning not in old)
+        yield _Rated(_name(WARNINGS, *texts), Impact.REPORT, words=added)
+
+
+def _rate_path(found: PathDifference) -> Impact:
+    if found.path == CLASS:
+        return Impact.RESOURCES
+    return Impact.REPORT if found.steps[0] in ("metadata", "status") else Impact.FIELD
+
+
+def _compare_pods(a: Answer, b: Answer) -> Iterator[_Rated]:
+    """If the outcomes differ, so does most of the status, which then adds nothing."""
+    assert a.outcome is not None
+    assert b.outcome is not None
+    has_same_outcome = (a.outcome.state, a.outcome.phase) == (b.outcome.state, b.outcome.phase)
+    if not has_same_outcome:
+        yield _compare_outcomes(a.outcome, b.outcome)
+    if GONE in (a.outcome, b.outcome):
+        return
+    is_steady = has_same_outcome and _is_steady(a.content) and _is_steady(b.content)
+    for found in compare_paths(a.content, b.content):
+        impact = _rate_path(found)
         if impact is not Impact.REPORT:
-            yield found, impact, Timing.NONE
+            yield _Rated(found, impact)
         elif is_steady:
-            yield found, impact, Timing.NONE if ABSENT in (found.a, found.b) else Timing.RACE
-        elif old == new:
-            yield found, impact, Timing.MOMENT
+            yield _Rated(found, impact, Timing.NONE if ABSENT in (found.a, found.b) else Timing.RACE)
+        elif has_same_outcome:
+            yield _Rated(found, impact, Timing.MOMENT)
 
 
-def describe_outcome(status: JSON) -> str:
-    """Return the phase of a pod, or why the kubelet has ended it."""
-    reason = status.get("reason")
-    if _rate_outcome(status) is Impact.REJECTION:
-        return f"rejected by the kubelet ({reason})"
-    phase = status.get("phase", ABSENT)
-    if reason == "Evicted":
-        return "evicted"
-    return f"{phase} ({reason})" if reason else phase
-
-
-def _rate_outcome(status: JSON) -> Impact:
-    """The kubelet gives a pod a reason only if it rejects or ends it. A rejected one has no containers."""
-    if not status.get("reason"):
-        return Impact.REPORT
-    has_containers = status.get("containerStatuses") or status.get("initContainerStatuses")
-    return Impact.FAILURE if has_containers else Impact.REJECTION
+def _compare_outcomes(old: Outcome, new: Outcome) -> _Rated:
+    """The kubelet's admission follows from the request. Repetitions decide every other outcome."""
+    found = _name(OUTCOME, old.text, new.text)
+    states = {old.state, new.state}
+    direction = Direction.from_ranks(old.state, new.state)
+    message = old.words if direction is Direction.BETTER else new.words
+    words = (message.strip(),) if message else ()
+    if states == {State.REJECTED}:
+        return _Rated(found, Impact.REPORT)
+    if State.REJECTED in states:
+        return _Rated(found, Impact.REJECTION, Timing.NONE, direction, words)
+    return _Rated(found, Impact.FAILURE, Timing.RACE, direction, words)
 
 
 def _is_steady(pod: JSON) -> bool:
     """Return whether a pod is ready, and nothing else has happened to it: no restart, resize or deletion."""
     status = pod.get("status", {})
-    containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
     conditions = {condition["type"]: condition["status"] for condition in status.get("conditions", ())}
     is_changing = any(kind.startswith(("PodResize", "Disruption")) for kind in conditions)
-    has_restarted = any(container.get("lastState") for container in containers)
+    has_restarted = any(container.get("lastState") for container in list_containers(status))
     is_deleted = "deletionTimestamp" in pod["metadata"]
     return conditions.get("Ready") == "True" and not (is_changing or has_restarted or is_deleted)
 
 
-def _compare_events(a: JSON, b: JSON) -> Iterator[_Found]:
+def _compare_events(a: JSON, b: JSON) -> Iterator[_Rated]:
     """Whether an event occurs can depend on timing, and so can the error in a warning. Other wording cannot."""
     for name in a | b:
         old = a.get(name, set())
@@ -224,4 +286,4 @@ def _compare_events(a: JSON, b: JSON) -> Iterator[_Found]:
         kind, _, reason = name.partition(" ")
         is_reworded = kind == "Normal" and old and new and old.isdisjoint(new)
         texts = (" | ".join(sorted(messages)) if messages else ABSENT for messages in (old, new))
-        yield PathDifference(reason, reason, *texts), Impact.REPORT, Timing.NONE if is_reworded else Timing.RACE
+        yield _Rated(_name(reason, *texts), Impact.REPORT, Timing.NONE if is_reworded else Timing.RACE)

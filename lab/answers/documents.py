@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from lab.answers.noise import mask_generated_name, remove_node_noise, remove_noise
+from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noise
+from lab.answers.outcomes import Outcome, read_outcome
 from lab.claims.judge import MALFORMED
 from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
@@ -45,6 +46,8 @@ class Answer:
 
     content: JSON
     file: str
+    outcome: Outcome | None = None
+    """That of a pod."""
 
 
 @frozen()
@@ -53,8 +56,12 @@ class Answers:
 
     by_request: Mapping[Request, Answer]
     unreadable: tuple[str, ...]
+    pod_lists: Mapping[str, str]
+    """The file of each moment at which all pods were listed. A pod that it lacks did not exist then."""
 
 
+_NO_SETTINGS = ("apiVersion", "kind", "providerID")
+"""The kubelet's configuration names its own type since 1.36, and can name the machine."""
 _SNAPSHOT = re.compile(r"((?P<number>\d+)-)?(?P<kind>pods|node|configz|events|answer)(-.+)?\.json")
 """Such as ``pods.json``, ``3-pods.json``, ``pods-2.json`` and ``1-node-after.json``."""
 
@@ -64,17 +71,20 @@ def read_answers(raw: Raw) -> Answers:
     steps = _read_step_names(raw)
     by_request: dict[Request, Answer] = {}
     unreadable = []
+    pod_lists = {}
     for file in sorted(raw):
         try:
             found = list(_read_file(file, raw[file], steps))
         except MALFORMED:
             unreadable.append(file)
             continue
+        if (match := _SNAPSHOT.fullmatch(file)) and match["kind"] == "pods":
+            pod_lists[_name_moment(match, steps)] = file
         for request, answer in found:
             if request.source is Source.EVENTS and request in by_request:
                 answer = _merge_events(by_request[request], answer)
             by_request[request] = answer
-    return Answers(by_request, tuple(unreadable))
+    return Answers(by_request, tuple(unreadable), pod_lists)
 
 
 def _read_step_names(raw: Raw) -> dict[str, str]:
@@ -93,9 +103,27 @@ def _read_file(file: str, text: str, steps: Mapping[str, str]) -> Iterator[tuple
             record = json.loads(line)
             yield Request(Source.DRY_RUN, record["pod"]), Answer(_read_dry_run(record), f"{file}:{number}")
     elif match := _SNAPSHOT.fullmatch(file):
-        moment = steps.get(match["number"]) or ("" if file == f"{match['kind']}.json" else file.removesuffix(".json"))
+        moment = _name_moment(match, steps)
+        if match["kind"] == "pods":
+            yield from _read_pods(json.loads(text)["items"], moment, file)
+            return
         for request, content in _read_snapshot(match["kind"], json.loads(text), moment):
             yield request, Answer(content, file)
+
+
+def _name_moment(snapshot: re.Match[str], steps: Mapping[str, str]) -> str:
+    if step := steps.get(snapshot["number"]):
+        return step
+    return "" if snapshot[0] == f"{snapshot['kind']}.json" else snapshot[0].removesuffix(".json")
+
+
+def _read_pods(pods: list[JSON], moment: str, file: str) -> Iterator[tuple[Request, Answer]]:
+    for pod in pods:
+        request = Request(Source.POD, pod["metadata"]["name"], pod["metadata"]["namespace"], moment)
+        content = remove_object_noise(pod)
+        # The scheduler assigns it. The dry run shows what becomes of one that the pod names itself.
+        content.get("spec", {}).pop("nodeName", None)
+        yield request, Answer(content, file, read_outcome(pod.get("status", {})))
 
 
 def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]:
@@ -110,7 +138,7 @@ def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]
 def _read_dry_run(response: JSON) -> JSON:
     content = _read_response(response["exit_status"], response["stderr"])
     if not response["exit_status"]:
-        content["object"] = remove_noise(json.loads(mask_generated_name(response["stdout"])))
+        content["object"] = remove_object_noise(json.loads(response["stdout"]))
     return content
 
 
@@ -121,14 +149,11 @@ def _read_response(exit_status: int, stderr: str) -> JSON:
 
 
 def _read_snapshot(kind: str, document: JSON, moment: str) -> Iterator[tuple[Request, JSON]]:
-    if kind == "pods":
-        for pod in document["items"]:
-            metadata = pod["metadata"]
-            yield Request(Source.POD, metadata["name"], metadata["namespace"], moment), remove_noise(pod)
-    elif kind == "node":
+    if kind == "node":
         yield Request(Source.NODE, moment=moment), remove_node_noise(document)
     elif kind == "configz":
-        yield Request(Source.KUBELET, moment=moment), remove_noise(document["kubeletconfig"])
+        settings = {key: value for key, value in document["kubeletconfig"].items() if key not in _NO_SETTINGS}
+        yield Request(Source.KUBELET, moment=moment), remove_noise(settings)
     elif kind == "events":
         yield from _read_events(document["items"])
     else:

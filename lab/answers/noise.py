@@ -1,4 +1,8 @@
-"""The one list of what differs between any two runs: identifiers, times and counters."""
+"""The one list of what differs between any two runs: identifiers, times, counters and the machine.
+
+Noise is removed from the status and the metadata of an object. The rest is what was sent, so it stays as it is, except
+for the random names that the API server writes into it.
+"""
 
 from __future__ import annotations
 
@@ -6,29 +10,45 @@ import json
 import re
 from typing import Any
 
+from lab.core.model import JSON
+
 REMOVED_FIELDS = frozenset(
     {
         # Identifiers.
-        "addresses", "bootID", "containerID", "hostIP", "hostIPs", "imageID", "machineID", "nodeName", "podIP",
-        "podIPs", "providerID", "resourceClaimName", "systemUUID",
+        "addresses", "bootID", "containerID", "hostIP", "hostIPs", "imageID", "machineID", "podIP", "podIPs",
+        "resourceClaimName", "systemUUID",
         # Counters and bookkeeping. The node lists its images only some time after it has got them.
         "images", "managedFields", "resourceVersion", "restartCount",
         # The version under test.
         "kubeletVersion",
     }
 )  # fmt: skip
-REMOVED_FROM_NODE = (("metadata", "annotations"), ("status", "capacity", "memory"), ("status", "allocatable", "memory"))
-"""These identify the machine, and its memory can differ by a few pages from one boot to the next."""
+_MACHINE_INFO = ("architecture", "containerRuntimeVersion", "kernelVersion", "operatingSystem", "osImage", "swap")
+_MACHINE_LABELS = ("arch", "instance-type")
+REMOVED_FROM_NODE = (
+    ("metadata", "annotations"),
+    *(
+        ("metadata", "labels", f"{prefix}kubernetes.io/{name}")
+        for prefix in ("", "beta.", "node.")
+        for name in _MACHINE_LABELS
+    ),
+    ("spec", "providerID"),
+    ("status", "allocatable"),
+    ("status", "capacity"),
+    *(("status", "nodeInfo", name) for name in _MACHINE_INFO),
+)
+"""These describe the machine. A comparison reports another kind of node among its inputs."""
+_TOKEN_VOLUME = re.compile(r"(?<=kube-api-access-)\w{5}")
 MASKS = (
     (re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)"), "TIME"),
     (re.compile(r"[0-9a-f]{8}([-_][0-9a-f]{4}){3}[-_][0-9a-f]{12}|[0-9a-f]{32,}|\b0x[0-9a-f]{8,}"), "ID"),
-    (re.compile(r"(?<=kube-api-access-)\w{5}"), "ID"),
+    (_TOKEN_VOLUME, "ID"),
 )
 _NUMBER = re.compile(r"\d+(\.\d+)*")
 
 
 def remove_noise(value: Any) -> Any:
-    """Return an object without the removed fields, and with masks in place of times and identifiers.
+    """Return a status or a message without the removed fields, and with masks in place of times and identifiers.
 
     The numbers in a ``message`` are measurements, such as the memory that an evicted pod used.
 
@@ -47,22 +67,27 @@ def remove_noise(value: Any) -> Any:
     return kept
 
 
-def remove_node_noise(node: dict[str, Any]) -> dict[str, Any]:
-    """Return a Node as :func:`remove_noise` does, and without what describes only its machine."""
-    kept: dict[str, Any] = remove_noise(node)
+def remove_object_noise(obj: JSON) -> JSON:
+    """Return an object without noise. A Job repeats its UID and its generated name in its spec."""
+    metadata = obj.get("metadata", {})
+    text = _TOKEN_VOLUME.sub("ID", json.dumps(obj))
+    if uid := metadata.get("uid"):
+        text = text.replace(uid, "ID")
+    if metadata.get("generateName") and metadata.get("name"):
+        text = text.replace(metadata["name"], f"{metadata['generateName']}ID")
+    kept: JSON = json.loads(text)
+    return kept | {key: remove_noise(kept[key]) for key in ("metadata", "status") if key in kept}
+
+
+def remove_node_noise(node: JSON) -> JSON:
+    """Return a Node without noise, and without what describes only its machine. Its spec has the times of taints."""
+    kept: JSON = remove_noise(node)
     for *parents, key in REMOVED_FROM_NODE:
         owner = kept
         for parent in parents:
             owner = owner.get(parent, {})
         owner.pop(key, None)
     return kept
-
-
-def mask_generated_name(text: str) -> str:
-    """Mask the random part of an object's name, wherever its JSON repeats it, as the labels of a Job do."""
-    metadata = json.loads(text).get("metadata", {})
-    prefix = metadata.get("generateName")
-    return text.replace(metadata["name"], f"{prefix}ID") if prefix and metadata.get("name") else text
 
 
 def _mask(text: str) -> str:

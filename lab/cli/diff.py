@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -42,10 +43,11 @@ def diff(
     """Compare two versions, two sets of results, or results and published numbers."""
     from lab.cli.reader import open_results
     from lab.report import diff as comparison
-    from lab.report import diff_markdown
+    from lab.report import diff_text
     from lab.report.side_names import load_sides
     from lab.results.store import Store
     from lab.terminal.markdown import show_markdown
+    from lab.terminal.outline import show_lines
 
     reader, store = open_results(folder, results)
     experiment = reader.experiment
@@ -68,16 +70,27 @@ def diff(
         console.show_json(differences.as_json())
         return
     is_brief = output is None and not (verbose or console.is_verbose())
-    text = diff_markdown.render(differences, experiment.labels, is_brief=is_brief)
+    text = diff_text.write(differences, is_brief=is_brief, other_changes=_locate_other_changes(experiment))
     if output is None:
-        show_markdown(text)
+        console.show(text.heading, "bold")
+        show_lines(text.opening)
+        if text.effects:
+            show_markdown(text.effects)
+        show_lines(text.lines)
     elif output == "html":
         # The page needs matplotlib, which takes longer to import than a diff takes.
         from lab.report import page
 
-        sys.stdout.write(page.render_markdown(differences.summarize(), text))
+        sys.stdout.write(page.render_markdown(text.heading, text.format_markdown()))
     else:
-        sys.stdout.write(text)
+        sys.stdout.write(text.format_markdown())
+
+
+def _locate_other_changes(experiment: Experiment) -> Path | None:
+    """The survey is what users compare before an upgrade, but it has no pod that fails or is evicted."""
+    folder = experiment.folder.resolve()
+    page = folder.parent / "README.md"
+    return Path(os.path.relpath(page)) if folder.match("experiments/survey") and page.exists() else None
 
 
 def _locate_published(store: Store, experiment: Experiment) -> Path:

@@ -55,7 +55,12 @@ def escape_outside_code(text: str) -> str:
 
 def paragraph(text: str) -> str:
     """Escape a line so that it also starts no heading, list, quote, code block or link definition."""
-    return _BLOCK_START.sub(r"\1\\", escape(text))
+    return escape_block_start(escape(text))
+
+
+def escape_block_start(line: str) -> str:
+    """Keep a line that is otherwise escaped from starting such a block."""
+    return _BLOCK_START.sub(r"\1\\", line)
 
 
 def escape_controls(document: str) -> str:

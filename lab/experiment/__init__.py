@@ -436,6 +436,7 @@ def _build_cases(manifests: Manifests) -> dict[str, Case]:
             spec=spec,
             metadata=manifests.metadata[name],
             origin=manifests.origins[name],
+            location=manifests.locations[name],
             new_volumes=manifests.new_volumes[name],
         )
     for name, objects in manifests.objects.items():

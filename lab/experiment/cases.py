@@ -39,6 +39,8 @@ class Case(TemplateCase, frozen=True):
     objects: tuple[JSON, ...] = ()
     origin: str = ""
     """The kind, name and location of its manifest."""
+    location: tuple[str, int] | None = None
+    """The file and line of its manifest."""
     new_volumes: tuple[str, ...] = ()
     """The volumes for which its StatefulSet creates an empty filesystem."""
     quota_namespace: str = ""
@@ -106,6 +108,7 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,
+        location=manifest.location,
         new_volumes=manifest.new_volumes,
     )
     loads = case.load or {}

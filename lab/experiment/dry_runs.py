@@ -8,7 +8,7 @@ from functools import lru_cache
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment import NAMESPACE, Experiment
-from lab.manifest.read import Problem, SourceText, read
+from lab.manifest.read import Item, Problem, SourceText, read
 from lab.manifest.workloads import get_mapping
 
 STAGE_NAME = "dry-run"
@@ -17,6 +17,14 @@ _KEY = f"stages.{STAGE_NAME}.manifest"
 
 def read_pods(experiment: Experiment, *, required: bool = False) -> Mapping[str, JSON]:
     """Return the pods by name, in the lab's namespace. Raise UsageError if the file has anything else."""
+    pods = {}
+    for name, item in read_items(experiment, required=required).items():
+        pods[name] = {**item.value, "metadata": {**item.value["metadata"], "namespace": NAMESPACE}}
+    return pods
+
+
+def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str, Item]:
+    """Return the same pods as they are written, with their places."""
     name = experiment.get_settings(STAGE_NAME).manifest
     if name is None:
         if required:
@@ -29,9 +37,9 @@ def read_pods(experiment: Experiment, *, required: bool = False) -> Mapping[str,
 
 
 @lru_cache(maxsize=8)
-def _parse_pods(text: str, file: str) -> Mapping[str, JSON]:
+def _parse_pods(text: str, file: str) -> Mapping[str, Item]:
     """Every stored attempt is compared with the same file."""
-    pods: dict[str, JSON] = {}
+    pods: dict[str, Item] = {}
     for item in read(SourceText(text, strict=True), file):
         if isinstance(item, Problem):
             raise UsageError(str(item))
@@ -42,7 +50,7 @@ def _parse_pods(text: str, file: str) -> Mapping[str, JSON]:
             raise UsageError(f"{place}: the dry-run stage submits only Pods; move other objects to manifests/")
         if not isinstance(name, str) or name in pods:
             raise UsageError(f"{place}: give this pod a metadata.name of its own")
-        pods[name] = {**item.value, "metadata": {**metadata, "namespace": NAMESPACE}}
+        pods[name] = item
     if not pods:
         raise UsageError(f"{file} has no pods")
     return pods

@@ -75,3 +75,19 @@ def has_only_shared(pairs: Sequence[Pair]) -> bool:
     """Return whether every attempt that has a counterpart would be compared with itself."""
     has_others = any(left.attempts.keys() & right.attempts.keys() for left, right in drop_shared(pairs))
     return bool(list_shared(pairs)) and not has_others
+
+
+def list_unpaired(
+    a: Sequence[CellResults], b: Sequence[CellResults], pairs: Sequence[Pair]
+) -> tuple[list[str], list[str]]:
+    """Name the cells of each side that have no partner, and the stages that a partner lacks."""
+    return _list_unpaired(a, pairs), _list_unpaired(b, [(right, left) for left, right in pairs])
+
+
+def _list_unpaired(cells: Sequence[CellResults], pairs: Sequence[Pair]) -> list[str]:
+    paired = {own.cell for own, _ in pairs}
+    names = [results.cell.label for results in cells if results.cell not in paired]
+    for own, partner in pairs:
+        suffix = f" of {own.cell.label}" if len(cells) > 1 else ""
+        names += [f"the {stage} stage{suffix}" for stage in own.attempts if stage not in partner.attempts]
+    return list(dict.fromkeys(names))

@@ -5,82 +5,34 @@ Each side is a set of stored attempts or a TOML file of published values, like `
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
-from statistics import median
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
 from typing import NamedTuple
 
-from lab.answers.differences import Difference, Impact, compare_answers, list_common
-from lab.answers.documents import read_answers
+from lab.answers.differences import Direction, Impact, compare_answers, pair_answers
+from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
 from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
-from lab.experiment import Experiment
-from lab.report.analysis import format_value
-from lab.report.cell_pairs import Pair, drop_shared, has_only_shared, label_pairs, list_shared, pair_cells
-from lab.report.sides import CellResults, Description, EffectValue, Key, Point, Side, parse_point
+from lab.experiment import NODE, Experiment
+from lab.report.cell_pairs import (
+    Pair,
+    drop_shared,
+    has_only_shared,
+    label_pairs,
+    list_shared,
+    list_unpaired,
+    pair_cells,
+)
+from lab.report.published import Key, Point
+from lab.report.quantities import Quantity, classify_change, get_numbers
+from lab.report.sides import CellResults, Description, EffectValue, Side
+from lab.report.subjects import ExperimentSubjects, Subject
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.results.reading import Reading
-from lab.stages.common.declarations import EXACT, SAMPLED, SETTING, Rule
+from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
-
-SLIGHT = 0.1
-"""Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
-
-
-@frozen(kw_only=True)
-class Quantity:
-    """One quantity on both sides. ``change`` is ``same``, ``slight``, ``changed``, or ``missing`` on one side."""
-
-    key: Key
-    unit: str
-    a: tuple[Point, ...]
-    b: tuple[Point, ...]
-    versions: tuple[str, ...]
-    change: str
-    rule: Rule = EXACT
-    reference: tuple[bool, bool] = (False, False)
-    """For each side, whether the value came with the lab."""
-    description: Description = field(default=Description(), compare=False)
-    """Its source is in the attempt of the second side."""
-    answer: Difference | None = None
-    """Set if it is a path in the cluster's answers, and not a value that the stage declares."""
-
-    @property
-    def subject(self) -> str:
-        """What it has in common with the same quantity of other pods, containers and steps."""
-        return self.description.subject or self.key[2]
-
-    @property
-    def impact(self) -> Impact:
-        """What a change of it does to a pod. Settings and samples are its resources; the rest is what became of it."""
-        if self.answer:
-            return self.answer.impact
-        if self.rule.is_response:
-            return Impact.REJECTION
-        return Impact.RESOURCES if self.rule.is_setting or self.rule.is_sampled else Impact.FAILURE
-
-    @property
-    def is_timed(self) -> bool:
-        """Whether timing may have decided it: it is no setting, and a side has measured it only once."""
-        return not self.rule.is_setting and min(len(self.a), len(self.b)) == 1
-
-    def as_json(self) -> JSON:
-        """Return the JSON representation."""
-        stage, pod, quantity = self.key
-        return {
-            "impact": self.impact.name.lower(),
-            "timed": self.is_timed,
-            "stage": stage,
-            "pod": pod,
-            "quantity": quantity,
-            "unit": self.unit,
-            "cells": self.versions,
-            "a": self.a,
-            "b": self.b,
-            "change": self.change,
-            "reference": self.reference,
-        }
 
 
 @frozen(kw_only=True)
@@ -113,17 +65,29 @@ class _Values(NamedTuple):
     a: tuple[Point, ...]
     b: tuple[Point, ...]
     reference: tuple[bool, bool]
+    repetitions: int
 
 
-@dataclass(slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ComparedAnswers:
-    """How many whole answers of the cluster were compared, their differences, and the files that cannot be read."""
+    """The whole answers of one stage on a pair of cells: how many were compared, and their differences."""
 
-    total: int = 0
-    differing: int = 0
-    """Of those, the answers with a difference that timing cannot explain, or that decides whether a pod fails."""
-    rows: list[Quantity] = field(default_factory=list)
-    unreadable: list[str] = field(default_factory=list)
+    stage: str
+    label: str
+    reference: tuple[bool, bool]
+    total: int
+    rows: Sequence[Quantity]
+    unreadable: Sequence[str]
+    refusals: Mapping[str, Sequence[str]]
+    """The reasons for each action that a side has rejected, by its raw file."""
+    unanswered: tuple[Sequence[str], Sequence[str]]
+    """For each side, the pods whose dry run only the other side has."""
+
+    @property
+    def differing(self) -> int:
+        """The answers with a difference that timing cannot explain, or that decides whether a pod fails."""
+        differences = [row.answer for row in self.rows if row.answer]
+        return len({entry.request for entry in differences if not entry.is_timed or entry.impact is not Impact.REPORT})
 
 
 @frozen(kw_only=True)
@@ -135,14 +99,35 @@ class Diff:
     effects: Sequence[EffectPair]
     rows: Sequence[Quantity]
     contrast: Contrast
-    answers: ComparedAnswers = field(default_factory=ComparedAnswers)
+    answers: Sequence[ComparedAnswers] = ()
     shared: Sequence[Reading] = ()
     """The attempts that are on both sides. They are left out, unless both sides are the same in all."""
     is_with_itself: bool = False
+    """Whether nothing remains without them."""
+    unpaired: tuple[Sequence[str], Sequence[str]] = ((), ())
+    """For each side, its versions and stages that the other side lacks."""
+
+    @property
+    def answer_rows(self) -> list[Quantity]:
+        """The differences in the answers."""
+        return [row for part in self.answers for row in part.rows]
+
+    @property
+    def unreadable(self) -> list[str]:
+        """The raw files that should have had answers."""
+        return [file for part in self.answers for file in part.unreadable]
+
+    def count_answers(self) -> int:
+        """Count the whole answers that were compared."""
+        return sum(part.total for part in self.answers)
+
+    def count_values(self) -> int:
+        """Count the declared values that were compared."""
+        return sum(len(row.versions) for row in self.rows) - self.count("missing")
 
     def list_changes(self) -> list[Quantity]:
         """Return the declared values that changed, and the differences in the answers."""
-        return [*(row for row in self.rows if row.change == "changed"), *self.answers.rows]
+        return [*(row for row in self.rows if row.change == "changed"), *self.answer_rows]
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -152,42 +137,60 @@ class Diff:
         """Summarise the changes in one sentence. Beside the user's own values, those of the reference do not count."""
         if self.is_with_itself:
             return f"From {self.a.title} to {self.b.title}: the same attempts are on both sides, so nothing is compared"
-        own = self._drop_fillers()
-        missing = own.count("missing")
-        total = sum(len(row.versions) for row in own.rows) - missing
-        parts = self._summarize_breaks()
-        if own.effects and (effects := own._summarize_effects(has_breaks=bool(parts))):
-            parts.append(effects)
-        parts.append(f"{own.count('changed')} of {total} values changed")
-        if missing:
+        own = self.drop_fillers()
+        parts = [*own._summarize_breaks(), own.summarize_effects(), *self.summarize_counts()]
+        return f"From {self.a.title} to {self.b.title}: {'; '.join(filter(None, parts))}"
+
+    def summarize_counts(self) -> list[str]:
+        """Count the values and answers that changed, and those that were compared."""
+        own = self.drop_fillers()
+        total = own.count_values()
+        parts = [f"{own.count('changed')} of {total} values changed"]
+        if missing := own.count("missing"):
             parts.append(f"{missing} were measured on one side only")
         if fillers := sum(len(row.versions) for row in self.rows) - total - missing:
             parts.append(f"{fillers} more involve the reference")
-        if self.answers.differing:
-            parts.append(f"{self.answers.differing} of the cluster's {count(self.answers.total, 'answer')} changed")
-        return f"From {self.a.title} to {self.b.title}: {'; '.join(parts)}"
+        if differing := sum(part.differing for part in own.answers):
+            parts.append(f"{differing} of the cluster's {count(own.count_answers(), 'answer')} changed")
+        return parts
 
-    def _drop_fillers(self) -> Diff:
-        """Return the comparison without the values with which the reference fills a side of the user."""
-        whole = (self.a.is_reference, self.b.is_reference)
-        rows = [row for row in self.rows if not _is_filler(row.reference, whole)]
-        effects = [pair for pair in self.effects if not _is_filler((pair.a.is_reference, pair.b.is_reference), whole)]
-        return replace(self, rows=rows, effects=effects)
+    def is_filler(self, reference: tuple[bool, bool]) -> bool:
+        """Return whether a value of the reference stands in a side that is otherwise the user's."""
+        sides = zip(reference, (self.a, self.b), strict=True)
+        return any(is_reference and not side.is_reference for is_reference, side in sides)
+
+    def drop_fillers(self) -> Diff:
+        """Return the comparison without those values."""
+        return replace(
+            self,
+            rows=[row for row in self.rows if not self.is_filler(row.reference)],
+            effects=[pair for pair in self.effects if not self.is_filler((pair.a.is_reference, pair.b.is_reference))],
+            answers=[part for part in self.answers if not self.is_filler(part.reference)],
+        )
 
     def _summarize_breaks(self) -> list[str]:
         """Count the pods that only the second side rejects or ends."""
-        pods = [(row.impact, row.key[1]) for row in self.answers.rows if row.answer and row.answer.is_breaking]
+        pods = [(row.impact, row.key[1]) for row in self.answer_rows if row.answer and row.answer.is_breaking]
         verbs = {Impact.REJECTION: "rejected", Impact.FAILURE: "evicted or ended"}
         by_impact = group_pairs(sorted(set(pods)))
         return [f"{count(len(names), 'pod')} newly {verbs[impact]}" for impact, names in by_impact.items()]
 
-    def _summarize_effects(self, *, has_breaks: bool) -> str:
-        """The effects are only those that claims declare, so they cannot say that nothing is worse beside a break."""
+    def summarize_effects(self) -> str:
+        """Count the effects that are better or worse.
+
+        They are only those that claims declare. So "nothing" needs an effect that has a direction, and no change beside
+        them that rejects a pod, ends it or lowers its class. Two copies of the same results need no such evidence.
+        """
         transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
         numbers = {"better": transitions.count((False, True)), "worse": transitions.count((True, False))}
-        return ", ".join(
-            f"{number or 'nothing'} {word}" for word, number in numbers.items() if number or not has_breaks
-        )
+        has_direction = any(None not in transition or self._is_copy for transition in transitions)
+        has_harm = any(row.direction is Direction.WORSE for row in self.list_changes())
+        knows_all = has_direction and not has_harm
+        return ", ".join(f"{number or 'nothing'} {word}" for word, number in numbers.items() if number or knows_all)
+
+    @property
+    def _is_copy(self) -> bool:
+        return bool(self.shared) and self.a.measurements == self.b.measurements
 
     def list_origins(self) -> list[str]:
         """Return sentences that say who measured each side, when and where."""
@@ -199,8 +202,10 @@ class Diff:
         return [*sentences, *self._describe_shared()]
 
     def _describe_shared(self) -> list[str]:
-        if not self.shared or self.a.measurements == self.b.measurements:
+        if not self.shared:
             return []
+        if self._is_copy:
+            return ["The same attempts are on both sides."]
         versions = ", ".join(dict.fromkeys(attempt.cell.label for attempt in self.shared))
         return [
             f"Not compared, because both sides have the same one: {count(len(self.shared), 'attempt')} of {versions}."
@@ -219,75 +224,120 @@ class Diff:
             "warnings": self.contrast.warnings,
             "effects": [effect.as_json() for effect in self.effects],
             "values": [row.as_json() for row in self.rows],
-            "answers": [row.as_json() for row in self.answers.rows],
-            "answers_compared": self.answers.total,
-            "unreadable_files": self.answers.unreadable,
+            "answers": [row.as_json() for row in self.answer_rows],
+            "answers_compared": self.count_answers(),
+            "unreadable_files": self.unreadable,
         }
 
 
-def _is_filler(value: tuple[bool, bool], whole: tuple[bool, bool]) -> bool:
-    """Each pair says for both sides whether they are of the reference: in one value, and as a whole."""
-    return any(is_reference and not is_whole for is_reference, is_whole in zip(value, whole, strict=True))
+def compare(a: Side, b: Side, experiment: Experiment, root: Path | None = None) -> Diff:
+    """Compare the quantities of both sides. Raise UsageError if no cells match.
 
-
-def compare(a: Side, b: Side, experiment: Experiment) -> Diff:
-    """Compare the quantities of both sides. Raise UsageError if no cells match."""
+    The paths of manifests are relative to ``root``, or else to the experiment.
+    """
     pairs = pair_cells(a.cells, b.cells)
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
     shared = list_shared(pairs)
-    is_with_itself = has_only_shared(pairs)
+    # A published file is a selection.
+    unpaired = ((), ()) if a.is_published or b.is_published else list_unpaired(a.cells, b.cells, pairs)
+    is_with_itself = False
     # Whoever names the same results twice gets their values.
     if a.measurements != b.measurements:
+        is_with_itself = has_only_shared(pairs)
         pairs = drop_shared(pairs)
     labels = label_pairs(pairs)
+    subjects = _find_subjects(pairs, experiment, root or experiment.folder)
+    answers = _compare_answers(pairs, labels, subjects)
+    rows = _drop_repeated(_compare_quantities(a, b, pairs, labels))
     return Diff(
         a=a,
         b=b,
         effects=_pair_effects(pairs, labels),
-        rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
+        rows=[_explain(row, subjects[row.key[0]], answers) if row.change == "changed" else row for row in rows],
         contrast=_contrast_sides(a, b, pairs, experiment),
-        answers=_compare_answers(pairs, labels),
+        answers=answers,
         shared=shared,
         is_with_itself=is_with_itself,
+        unpaired=unpaired,
     )
 
 
-def _compare_answers(pairs: Sequence[Pair], labels: Sequence[str]) -> ComparedAnswers:
-    compared = ComparedAnswers()
+def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, ExperimentSubjects]:
+    """Return a finder for each stage."""
+    cells = [cell for pair in pairs for cell in pair]
+    attempts = group_pairs(item for cell in cells for item in cell.attempts.items())
+    stages = {*attempts, *(stage for cell in cells for stage, _, _ in cell.points)}
+    return {stage: ExperimentSubjects(experiment, attempts.get(stage, ()), root) for stage in stages}
+
+
+def _explain(row: Quantity, subjects: ExperimentSubjects, answers: Sequence[ComparedAnswers]) -> Quantity:
+    """Return a changed value with its pod. A declared response also gets the reasons for its rejection."""
+    stage, pod, _ = row.key
+    owner = subjects.find(pod)
+    if not row.rule.is_response:
+        return replace(row, owner=owner)
+    if not pod:
+        owner = Subject(name=f"step {row.description.step}", noun="step")
+    file, _, _ = str(row.description.source).partition(":")
+    for part in answers:
+        if part.stage == stage and part.label in row.versions:
+            return replace(row, owner=owner, words=tuple(part.refusals.get(file, ())))
+    return replace(row, owner=owner)
+
+
+def _compare_answers(
+    pairs: Sequence[Pair], labels: Sequence[str], subjects: Mapping[str, ExperimentSubjects]
+) -> list[ComparedAnswers]:
+    compared = []
     for (left, right), label in zip(pairs, labels, strict=True):
         for stage in [stage for stage in left.attempts if stage in right.attempts]:
-            attempts = (left.attempts[stage], right.attempts[stage])
-            if all(attempt.observation is not None for attempt in attempts):
-                _add_answers(compared, *attempts, label)
+            first = left.attempts[stage]
+            second = right.attempts[stage]
+            if first.observation is not None and second.observation is not None:
+                compared.append(_compare_attempts(first, second, label, subjects[stage]))
     return compared
 
 
-def _add_answers(compared: ComparedAnswers, first: Reading, second: Reading, label: str) -> None:
+def _compare_attempts(first: Reading, second: Reading, label: str, subjects: ExperimentSubjects) -> ComparedAnswers:
     old = read_answers(first.raw())
     new = read_answers(second.raw())
-    differences = compare_answers(old, new)
-    compared.total += len(list_common(old, new))
-    counted = [entry for entry in differences if not entry.is_timed or entry.impact is not Impact.REPORT]
-    compared.differing += len({entry.request for entry in counted})
-    for attempt, answers in ((first, old), (second, new)):
-        compared.unreadable += [f"{attempt.place}/raw/{file}" for file in answers.unreadable]
-    for difference in differences:
-        request = difference.request
-        name = f"{difference.path} ({request.source})"
-        row = Quantity(
-            key=(second.stage, request.pod, f"{request.moment}: {name}" if request.moment else name),
-            unit="",
-            a=(difference.a,),
-            b=(difference.b,),
-            versions=(label,),
-            change="changed",
-            rule=EXACT if difference.is_timed else SETTING,
-            reference=(first.is_reference, second.is_reference),
-            description=Description(difference.subject, difference.file),
-            answer=difference,
+    pods = _list_given_pods(first) & _list_given_pods(second)
+    reference = (first.is_reference, second.is_reference)
+    rows = []
+    for difference in compare_answers(old, new, pods):
+        rows.append(
+            Quantity.from_answer(difference, second.stage, subjects.find(difference.request.pod), label, reference)
         )
-        compared.rows.append(row)
+    unreadable = []
+    for attempt, answers in ((first, old), (second, new)):
+        unreadable += [f"{attempt.place}/raw/{file}" for file in answers.unreadable]
+    return ComparedAnswers(
+        stage=second.stage,
+        label=label,
+        reference=reference,
+        total=len(pair_answers(old, new, pods)),
+        rows=rows,
+        unreadable=unreadable,
+        refusals=_list_refusals(old) | _list_refusals(new),
+        unanswered=(_list_unanswered(old, new), _list_unanswered(new, old)),
+    )
+
+
+def _list_given_pods(attempt: Reading) -> set[str]:
+    """Return the names that the pods of its manifests can have. That of a static pod ends with the node's."""
+    cases = [name.removeprefix("manifest/") for name in attempt.stamp.inputs if name.startswith("manifest/")]
+    return {*cases, *(f"{name}-{NODE}" for name in cases)}
+
+
+def _list_refusals(answers: Answers) -> dict[str, Sequence[str]]:
+    actions = [answer for request, answer in answers.by_request.items() if request.source is Source.ACTION]
+    return {answer.file: answer.content["rejection"] for answer in actions if answer.content["rejection"]}
+
+
+def _list_unanswered(own: Answers, other: Answers) -> list[str]:
+    dry_runs = [request for request in other.by_request if request.source is Source.DRY_RUN]
+    return [request.pod for request in dry_runs if request not in own.by_request]
 
 
 def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPair]:
@@ -323,6 +373,7 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
             change=classify_change(values.a, values.b, values.rule, values.unit),
             rule=values.rule,
             reference=values.reference,
+            repetitions=values.repetitions,
             description=descriptions.get(values.key, Description()),
         )
         rows.append(row)
@@ -336,7 +387,10 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
     unit = left.units.get(key) or right.units.get(key, "")
     rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
     stage, _, _ = key
-    return _Values(key, unit, rule, old, new, (stage in left.reference_stages, stage in right.reference_stages))
+    reference = (stage in left.reference_stages, stage in right.reference_stages)
+    # A published aggregate has the repetitions of its publication, which the file does not count.
+    counted = [cell.repetitions[stage] for cell in (left, right) if rule.is_aggregate and stage in cell.repetitions]
+    return _Values(key, unit, rule, old, new, reference, min(counted, default=1))
 
 
 def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:
@@ -369,7 +423,7 @@ def _contrast_with_published(a: Side, b: Side, pairs: Sequence[Pair]) -> Contras
 
 def _guess_rule(points: Sequence[Point]) -> Rule:
     """Return the rule for two published values, which declare none. Ranges and fractions are samples."""
-    is_sampled = len(points) > 2 or any(number % 1 for number in _get_numbers(points))
+    is_sampled = len(points) > 2 or any(number % 1 for number in get_numbers(points))
     return SAMPLED if is_sampled else EXACT
 
 
@@ -385,81 +439,3 @@ def _drop_repeated(rows: Sequence[Quantity]) -> list[Quantity]:
         if not (is_incidental and replace(row, key=(owner, pod, quantity)) in present):
             kept.append(row)
     return kept
-
-
-def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: str = "") -> str:
-    """Classify a difference. There are too few repetitions, on different nodes, for a significance test.
-
-    An exact value has changed if it differs at all, and a cumulative counter if it is zero on only one side. Samples
-    have changed if their medians differ by SLIGHT and by more than the rule's noise, and their ranges do not overlap.
-    For example, ``[0.50, 0.61]`` against ``[0.60, 0.75]`` is slight, and ``[0.50, 0.52]`` against ``[0.60, 0.75]`` has
-    changed. A single duration without a declared noise is never more than slight.
-    """
-    if not a or not b:
-        return "missing"
-    if set(a) == set(b):
-        return "same"
-    left = _get_numbers([parse_point(point) for point in a])
-    right = _get_numbers([parse_point(point) for point in b])
-    if not rule.is_sampled or not left or not right:
-        return "changed"
-    if rule.is_cumulative:
-        return "slight" if any(left) == any(right) else "changed"
-    is_repeated = len(left) > 1 and len(right) > 1
-    if is_repeated and _do_ranges_overlap(left, right):
-        return "slight"
-    if _are_near(median(left), median(right), rule):
-        return "slight"
-    is_single_timing = unit == "s" and not rule.noise and not is_repeated
-    return "slight" if is_single_timing else "changed"
-
-
-def add_measurement(first: Quantity, second: Quantity) -> Quantity | None:
-    """Return a changed quantity with the points of a further measurement, or None if its sides then overlap.
-
-    A count that rose from 4 to 6 and then from 4 to 7 has changed, and so has a sample that fell from 0.6 to 0.1 and
-    then from 0.5 to 0.2. A setting follows from the request, so it must have the same two values again.
-    """
-    merged = replace(first, a=first.a + second.a, b=first.b + second.b)
-    left = _get_numbers(merged.a)
-    right = _get_numbers(merged.b)
-    if first.rule.is_sampled and left and right:
-        is_change = classify_change(left, right, first.rule, first.unit) == "changed"
-    elif first.rule.is_setting:
-        is_change = set(first.a) == set(second.a) and set(first.b) == set(second.b)
-    elif left and right:
-        is_change = not _do_ranges_overlap(left, right)
-    else:
-        is_change = set(merged.a).isdisjoint(merged.b)
-    return merged if is_change else None
-
-
-def _do_ranges_overlap(left: Sequence[float], right: Sequence[float]) -> bool:
-    start = max(min(left), min(right))
-    end = min(max(left), max(right))
-    return start <= end
-
-
-def _are_near(left: float, right: float, rule: Rule) -> bool:
-    distance = abs(left - right)
-    magnitude = max(abs(left), abs(right))
-    return distance < SLIGHT * magnitude or distance <= rule.noise
-
-
-def _get_numbers(points: Sequence[Point]) -> list[float]:
-    """Return the points if all are numbers, otherwise an empty list."""
-    numbers = [point for point in points if not isinstance(point, str)]
-    return numbers if len(numbers) == len(points) else []
-
-
-def format_points(points: Sequence[Point], unit: str) -> str:
-    """Format a single value, distinct strings, or the median and range."""
-    numbers = _get_numbers(points)
-    if len(set(points)) == 1 or not numbers:
-        text = ", ".join(format_value(point) for point in dict.fromkeys(points))
-    else:
-        text = f"{format_value(min(numbers))} to {format_value(max(numbers))}"
-        # Two points may be a published range, which has no known median.
-        if len(numbers) > 2:
-            text = f"{format_value(median(numbers))} ({text})"
-    return f"{text} {unit}" if unit and numbers else text

@@ -1,4 +1,4 @@
-"""Measured values as pandas data frames, which the page, the diff and the export share."""
+"""Measured values as pandas data frames, which the page and the export share."""
 
 from __future__ import annotations
 

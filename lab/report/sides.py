@@ -7,24 +7,17 @@ from dataclasses import field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-import pandas as pd
-
 from lab.core.frozen import frozen
 from lab.core.model import Cell
 from lab.observe.raw_lines import RawLine
-from lab.report import published
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.frames import list_values
+from lab.report.published import Key, Point, read_published
 from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Rule
-
-Point = published.Point
-Key = published.Key
-parse_point = published.parse_point
+from lab.stages.common.declarations import Rule, Value
 
 
 class EffectValue(NamedTuple):
@@ -41,10 +34,12 @@ class EffectValue(NamedTuple):
 
 
 class Description(NamedTuple):
-    """The ``subject`` and ``source`` of a :class:`lab.stages.common.declarations.Value`."""
+    """These parts of a :class:`lab.stages.common.declarations.Value`."""
 
     subject: str = ""
     source: RawLine = ""
+    step: str = ""
+    owner: str = ""
 
 
 @frozen(kw_only=True)
@@ -59,6 +54,8 @@ class CellResults:
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
     attempts: Mapping[str, Reading] = field(default_factory=dict)
     """By stage. Published values have none."""
+    repetitions: Mapping[str, int] = field(default_factory=dict)
+    """By stage."""
 
     @property
     def reference_stages(self) -> set[str]:
@@ -111,14 +108,13 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
     """Collect the results of some cells from the analyses of one environment."""
     attempts = _list_attempts(analyses, cells)
     observed = [attempt for attempt in attempts if attempt.observation is not None]
-    values = _list_compared_values(observed, analyses[0].stages)
     inputs = dict(analyses[0].group.facts)
     for attempt in observed:
         inputs |= get_parameters(attempt)
     measured = []
     for cell in cells:
         results = replace(
-            _collect_points(cell, values),
+            _collect_points(cell, observed, analyses[0].stages),
             effects=_collect_effects(cell, analyses),
             attempts={attempt.stage: attempt for attempt in attempts if attempt.cell.name == cell.name},
         )
@@ -130,14 +126,9 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 def build_attempt_side(attempt: Reading) -> Side:
     """Collect the values of one attempt."""
-    results = _collect_points(attempt.cell, _list_compared_values([attempt], by_name))
+    results = _collect_points(attempt.cell, [attempt], by_name)
     cell = replace(results, attempts={attempt.stage: attempt})
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
-
-
-def _list_compared_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
-    values = list_values(attempts, stages)
-    return values.loc[[rule.is_compared for rule in values.rule]]
 
 
 def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:
@@ -151,19 +142,31 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     return attempts
 
 
-def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
+def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> CellResults:
     points: dict[Key, list[Point]] = {}
     units: dict[Key, str] = {}
     rules: dict[Key, Rule] = {}
     descriptions: dict[Key, Description] = {}
-    measured = values[(values.cell == cell.name) & values.value.notna()]
-    for row in measured.to_dict("records"):
-        key = (row["stage"], row["pod"], row["quantity"])
-        points.setdefault(key, []).append(row["value"])
-        units[key] = row["unit"] or units.get(key, "")
-        rules[key] = row["rule"]
-        descriptions[key] = Description(row["subject"], row["source"])
-    return CellResults(cell=cell, points=points, units=units, rules=rules, descriptions=descriptions)
+    repetitions: dict[str, int] = {}
+    for attempt in attempts:
+        if attempt.cell.name != cell.name or attempt.observation is None:
+            continue
+        for value in stages[attempt.stage].values(attempt.observation):
+            if value.value is None or not value.rule.is_compared:
+                continue
+            key = (attempt.stage, value.pod, value.quantity)
+            points.setdefault(key, []).append(value.value)
+            units[key] = value.unit or units.get(key, "")
+            rules[key] = value.rule
+            descriptions[key] = _describe(value)
+            repetitions[attempt.stage] = max(repetitions.get(attempt.stage, 1), len(points[key]))
+    return CellResults(
+        cell=cell, points=points, units=units, rules=rules, descriptions=descriptions, repetitions=repetitions
+    )
+
+
+def _describe(value: Value) -> Description:
+    return Description(value.subject, value.source, value.step, value.owner)
 
 
 def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, EffectValue]:
@@ -179,6 +182,6 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
 
 def load_published(path: Path) -> Side:
     """Load a file of published values."""
-    file = published.read_published(path)
+    file = read_published(path)
     cells = [CellResults(cell=cell, points=points) for cell, points in file.cells.items()]
     return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True)

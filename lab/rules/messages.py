@@ -23,6 +23,8 @@ LOW_ON_RESOURCE = re.compile(r"The node was low on resource: ([\w-]+)")
 RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
 """These describe the lab's node rather than the pod, and must not decide a claim."""
 MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")
+STRICT_ERRORS = ('unknown field "', 'duplicate field "')
+"""The API server's warnings that are errors under kubectl's strict validation (``sigs.k8s.io/json``)."""
 
 _PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CONTAINER_ENDED, RESIZE_ERROR)]
 _SYSCTL_WORDS = ("open sysctl ", " file: ", "no such file")

@@ -13,12 +13,15 @@ import os
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
 from lab.core.frozen import frozen
 from lab.report import diff
-from lab.report.sides import Key, build_attempt_side
+from lab.report.published import Key
+from lab.report.quantities import Quantity, add_measurement
+from lab.report.sides import build_attempt_side
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
 from lab.upgrade.jobs import Job, name_experiment, withholds_values
@@ -35,13 +38,8 @@ class Change:
 
     pair: Pair
     attempt: Reading
-    quantity: diff.Quantity
+    quantity: Quantity
     repetitions_left: int
-
-    @property
-    def owner(self) -> str:
-        """The experiment and the pod, such as ``swap: burstable``."""
-        return f"{name_experiment(self.pair.now.folder)}: {self.quantity.key[1] or 'the node'}"
 
     @property
     def evidence(self) -> str:
@@ -81,7 +79,8 @@ class Findings:
     momentary: int = 0
     """The differences in a status that shows one moment. They are not repeated: the stages declare what matters."""
     not_repeated: list[Change] = field(default_factory=list)
-    one_sided: int = 0
+    one_sided: list[tuple[Job, Quantity]] = field(default_factory=list)
+    """The values that only one job has."""
     gaps: list[Gap] = field(default_factory=list)
 
     def add_gap(self, pair: Pair, stage: str, reason: str) -> None:
@@ -110,13 +109,15 @@ def compare_pair(pair: Pair) -> Findings:
         for job, attempt in ((pair.before, before), (pair.now, now)):
             if withholds_values(attempt):
                 findings.add_gap(pair, stage.name, f"a starved node left some values of {job.label} unknown")
-        result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment)
-        findings.one_sided += result.count("missing")
+        result = diff.compare(build_attempt_side(before), build_attempt_side(now), experiment, Path())
+        findings.one_sided += [
+            (pair.before if row.a else pair.now, row) for row in result.rows if row.change == "missing"
+        ]
         findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
-        findings.answers += result.answers.total
-        findings.momentary += sum(map(_is_momentary, result.answers.rows))
+        findings.answers += result.count_answers()
+        findings.momentary += sum(map(_is_momentary, result.answer_rows))
         findings.changes += _list_changes(pair, now, result)
-        for file in result.answers.unreadable:
+        for file in result.unreadable:
             findings.add_gap(pair, stage.name, f"{file} cannot be read")
     return findings
 
@@ -126,7 +127,7 @@ def _read_observed(job: Job) -> dict[str, Reading]:
     return {stage: reading for stage, reading in job.read_stages().items() if reading.observation is not None}
 
 
-def _is_momentary(quantity: diff.Quantity) -> bool:
+def _is_momentary(quantity: Quantity) -> bool:
     return quantity.answer is not None and quantity.answer.timing is Timing.MOMENT
 
 
@@ -181,7 +182,7 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
         key = change.quantity.key
         if not change.repetitions_left:
             findings.changes.append(change)
-        elif key in again and (merged := diff.add_measurement(change.quantity, again[key])):
+        elif key in again and (merged := add_measurement(change.quantity, again[key])):
             findings.changes.append(replace(change, quantity=merged, repetitions_left=change.repetitions_left - 1))
         elif key in second.compared or change.attempt.stage not in incomplete:
             findings.unconfirmed += 1

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from lab.answers.differences import Impact
-from lab.answers.subjects import join_subjects
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
-from lab.report.change_rows import OTHER_NUMBERS, Row, list_rows
+from lab.report.changes.entries import Entry, list_entries
+from lab.report.changes.layout import Layout, lay_out, summarize
+from lab.report.diff_text import name_values
 from lab.results.choice import choose, explain_other_inputs
 from lab.terminal import console
+from lab.terminal.outline import show_lines
 from lab.upgrade import changes
-from lab.upgrade.changes import Change, Findings
+from lab.upgrade.changes import Findings
 from lab.upgrade.claims import ComparedClaim, Measured
 from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment
 from lab.upgrade.pairs import Pair
@@ -65,57 +67,51 @@ def show_changes(pairs: Sequence[Pair], findings: Sequence[Findings], unpaired: 
 def _show_version_changes(before: str, now: str, findings: Findings) -> None:
     if not findings.compared and not findings.answers:
         return
-    rows = list_rows(findings.changes)
-    reports = [row for row in rows if row.quantity.impact is Impact.REPORT]
-    listed = [row for row in rows if row.quantity.impact is not Impact.REPORT]
-    console.show(f"\n{_write_heading(before, now, len(listed), bool(reports), findings)}", "bold")
-    if listed:
-        _show_rows(before, now, listed)
-    if reports:
-        subjects = join_subjects(row.quantity.subject for row in reports)
-        console.show(f"Settings, statuses and messages that changed: {subjects}. For their values, run:")
-        for folder in dict.fromkeys(str(row.example.pair.now.folder) for row in reports):
-            console.show_line(f"  {shlex.join(['lab', 'diff', before, now, '--experiment', folder, '--verbose'])}")
+    # Whether a baseline is of the reference must not split an entry.
+    quantities = [replace(change.quantity, reference=(False, False)) for change in findings.changes]
+    evidence = {id(quantity): change.evidence for quantity, change in zip(quantities, findings.changes, strict=True)}
+    entries = list_entries(quantities)
+    layout = Layout(locate_evidence=lambda quantity: evidence[id(quantity)], all_details="")
+    console.show(f"\n{_write_heading(before, now, entries, findings)}", "bold")
+    show_lines(lay_out(entries, layout, _list_unlisted(findings)))
+    folders = [change.pair.now.folder for change in findings.changes]
+    by_job = group_pairs(((job.folder, job.cell.label), quantity) for job, quantity in findings.one_sided)
+    for (folder, version), missing in by_job.items():
+        console.show(
+            f"In {name_experiment(folder)}, only {version} has: {'; '.join(name_values(missing, is_brief=True))}."
+        )
+    if folders:
+        console.show("For every pod and value, run:")
+    for folder in dict.fromkeys(folders):
+        console.show_line(f"  {shlex.join(['lab', 'diff', before, now, '--experiment', str(folder), '--verbose'])}")
+
+
+def _list_unlisted(findings: Findings) -> list[str]:
+    sentences = []
     if findings.not_repeated:
         differences = count(len(findings.not_repeated), "difference")
         names = ", ".join(dict.fromkeys(name_experiment(change.pair.now.folder) for change in findings.not_repeated))
-        console.show(f"Undecided: {differences} in {names}, which a repetition could not measure.")
+        sentences.append(f"Undecided: {differences} in {names}, which a repetition could not measure.")
     rest = []
     if findings.unconfirmed:
         rest.append(f"{count(findings.unconfirmed, 'difference')} that did not repeat")
     if findings.momentary:
         rest.append(f"{count(findings.momentary, 'difference')} in a momentary status")
-    if findings.one_sided:
-        rest.append(f"{count(findings.one_sided, 'value')} measured on one version only")
     if rest:
-        console.show(f"Not listed: {', and '.join(rest)}.")
+        sentences.append(f"Not listed: {', and '.join(rest)}.")
+    return sentences
 
 
-def _write_heading(before: str, now: str, rows: int, has_reports: bool, findings: Findings) -> str:
+def _write_heading(before: str, now: str, entries: Sequence[Entry], findings: Findings) -> str:
     compared = f"{count(len(findings.compared), 'compared value')} and {count(findings.answers, 'whole answer')}"
-    if rows:
-        result = f"{count(rows, 'change')} to pods {'was' if rows == 1 else 'were'} confirmed"
+    if changed := summarize(entries):
+        result = f"{changed}. Repetitions confirmed that"
     else:
-        result = "no change to pods was confirmed" if has_reports else "no change was confirmed"
+        result = "no change to pods was confirmed" if entries else "no change was confirmed"
     if findings.not_repeated:
         verb = "is" if len(findings.not_repeated) == 1 else "are"
         result = f"{count(len(findings.not_repeated), 'difference')} {verb} undecided, and {result}"
     return f"From {before} to {now}, {result} in {compared}."
-
-
-def _show_rows(before: str, now: str, rows: Sequence[Row[Change]]) -> None:
-    table = []
-    for number, row in enumerate(rows, start=1):
-        table.append([str(number), row.quantity.subject, *row.format_values(), row.format_pods(), row.example.owner])
-    console.show("")
-    console.show_table(["", "Quantity", before, now, "Pods", "Example"], table)
-    if any(row.similar_pods for row in rows):
-        console.show(OTHER_NUMBERS)
-    console.show("\nEvidence:")
-    for number, row in enumerate(rows, start=1):
-        console.show_line(f"{number}  {row.example.evidence}")
-        if row.reason:
-            console.show(f"- {row.reason}")
 
 
 def show_omissions(jobs: Sequence[Job], exit_codes: Mapping[str, Sequence[int]], skipped: Sequence[Skipped]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
 
 from lab.core.frozen import frozen
@@ -38,23 +39,28 @@ def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
 
     A version is compared with the requested one before it, and the oldest with the newest earlier release.
     """
-    requested = {Version.parse(job.cell.version): job.version for job in jobs}
-    releases = {release: release.text for release in _list_releases(jobs)}
+    requested = sorted({job.cell.version: job.version for job in jobs}.items(), key=lambda item: _rank(item[0]))
+    previous = {later: typed for (_, typed), (later, _) in pairwise(requested)}
+    releases = _list_releases(jobs)
     pairs = []
     unpaired = []
     for job in jobs:
-        measured = Version.parse(job.cell.version)
-        candidates = releases if measured == min(requested) else requested
-        earlier = [candidate for candidate in candidates if candidate < measured]
-        if not earlier:
+        earlier = [release for release in releases if release < Version.parse(job.cell.version)]
+        if job.cell.version not in previous and not earlier:
             unpaired.append(Skipped(job.cell.label, "the lab knows no earlier release", EXIT_OK))
             continue
-        version = candidates[max(earlier)]
+        version = previous.get(job.cell.version) or max(earlier).text
         try:
             pairs.append(Pair(plan_companion(job, version, Purpose.BASELINE), job))
         except LabError as error:
             unpaired.append(Skipped(f"{name_experiment(job.folder)} on {version}", str(error), EXIT_OK))
     return pairs, unpaired
+
+
+def _rank(version: str) -> tuple[Version, bool]:
+    """Builds of one version follow its release, and keep the order in which they were typed."""
+    plain = Version.parse(version).plain
+    return Version.parse(plain), version != plain
 
 
 def _list_releases(jobs: Iterable[Job]) -> set[Version]:

@@ -126,7 +126,7 @@ class Runner:
             code = _get_exit_code(job, process.returncode)
             self.exit_codes.setdefault(job.title, []).append(code)
             result = _describe_exit(code)
-            if task.has_shared_machine and code in (EXIT_UNKNOWN, EXIT_NODE):
+            if task.has_shared_machine and code in (EXIT_UNKNOWN, EXIT_NODE) and job.plan_rest().stages:
                 # The other node may have starved this one.
                 self._waiting.append(_Task.plan(job, is_alone=True))
                 result += "; it will run again, alone"

@@ -5,7 +5,7 @@ from functools import cache
 
 import pytest
 
-from lab.answers.differences import Impact, compare_answers
+from lab.answers.differences import Direction, Impact, compare_answers
 from lab.answers.documents import read_answers
 from lab.results.store import Store
 from tests.conftest import ROOT
@@ -81,14 +81,14 @@ def test_a_dropped_field_comes_before_a_warning():
     [
         (FORBIDDEN, "rejected by the kubelet (SysctlForbidden)", Impact.REJECTION, False),
         (EVICTED, "evicted", Impact.FAILURE, True),
-        ({"phase": "Pending"}, "Pending", Impact.REPORT, True),
+        ({"phase": "Pending"}, "Pending", Impact.FAILURE, True),
     ],
 )
 def test_another_outcome_stands_for_the_whole_status(status, outcome, impact, is_timed):
     assert compare(list_pod(RUNNING), list_pod(status)) == [("outcome", "Running", outcome, impact, is_timed)]
 
 
-@pytest.mark.parametrize(("last_state", "is_timed"), [({}, False), ({"terminated": {}}, True)])
+@pytest.mark.parametrize(("last_state", "is_timed"), [({}, False), ({"terminated": {"reason": "Error"}}, True)])
 def test_only_the_status_of_an_undisturbed_pod_is_certain(last_state, is_timed):
     old = RUNNING | {"containerStatuses": [{"name": "app", "lastState": last_state}]}
     assert compare(list_pod(old), list_pod(old | {"new": 1})) == [
@@ -117,6 +117,93 @@ def test_new_wording_is_certain_and_a_new_event_is_not():
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"items": [1]}'])
 def test_a_file_that_cannot_be_read_is_named(text):
     assert read_answers({"pods.json": text}).unreadable == ("pods.json",)
+
+
+def list_pods(**statuses):
+    items = [{"metadata": {"name": name, "namespace": "lab"}, "status": status} for name, status in statuses.items()]
+    return {"pods.json": json.dumps({"items": items})}
+
+
+def with_container(**fields):
+    return RUNNING | {"containerStatuses": [{"name": "app", **fields}]}
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        None,
+        EVICTED,
+        {"phase": "Pending"},
+        RUNNING | {"phase": "Failed"},
+        with_container(state={"waiting": {"reason": "CreateContainerError"}}),
+        with_container(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}}),
+        with_container(state={"running": {}}, lastState={"terminated": {"reason": "Error", "exitCode": 1}}),
+    ],
+)
+def test_a_pod_that_stops_for_any_reason_is_a_failure_that_repetitions_decide(status):
+    running = read_answers(list_pods(web=RUNNING, db=RUNNING))
+    stopped = read_answers(list_pods(db=RUNNING, **({"web": status} if status else {})))
+
+    for answers, direction in (((running, stopped), Direction.WORSE), ((stopped, running), Direction.BETTER)):
+        [found] = compare_answers(*answers)
+        assert (found.request.pod, found.impact, found.timing.name) == ("web", Impact.FAILURE, "RACE")
+        assert found.direction is direction
+
+
+def test_a_pod_that_one_attempt_was_not_given_is_not_gone():
+    assert compare_answers(read_answers(list_pods(web=RUNNING)), read_answers(list_pods()), pods={"db"}) == []
+
+
+def test_a_pod_that_only_the_old_kubelet_rejects_is_not_newly_rejected():
+    [found] = compare_answers(read_answers(list_pod(FORBIDDEN)), read_answers(list_pod(EVICTED)))
+    assert not found.is_breaking
+
+
+UNKNOWN_FIELD = 'Warning: unknown field "spec.a"\n'
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "directions"),
+    [
+        (submit({}, UNKNOWN_FIELD), submit(stderr=INVALID), set()),
+        (submit(stderr=INVALID), submit({}, UNKNOWN_FIELD), set()),
+        (submit({}, UNKNOWN_FIELD), submit({"a": 1}), set()),
+        (submit({"a": 1}), submit({}, UNKNOWN_FIELD), {Direction.WORSE}),
+    ],
+)
+def test_an_unknown_field_is_a_rejection_for_kubectl(old, new, directions):
+    found = compare_answers(read_answers(old), read_answers(new))
+    assert found
+    assert {entry.direction for entry in found} - {Direction.NEITHER} == directions
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ({"ports": [{"hostIP": "127.0.0.1"}]}, {"ports": [{}]}),
+        ({"resourceClaims": [{"name": "a", "resourceClaimName": "b"}]}, {"resourceClaims": [{"name": "a"}]}),
+        ({"nodeName": "a"}, {}),
+        ({"image": f"app@sha256:{'a' * 64}"}, {"image": f"app@sha256:{'b' * 64}"}),
+        ({"value": "2026-01-01T00:00:00Z"}, {"value": "2027-01-01T00:00:00Z"}),
+        ({"value": "1"}, {"value": "1000m"}),
+        ({"message": "1"}, {"message": "2"}),
+    ],
+)
+def test_nothing_in_a_spec_is_noise(old, new):
+    assert len(compare(submit(old), submit(new))) == 1
+
+
+def test_equal_quantities_in_other_units_are_equal():
+    old, new = ({"resources": {"limits": {"memory": amount}}} for amount in ("8154588Ki", "8350298112"))
+    assert compare(submit(old), submit(new)) == []
+
+
+def test_the_machine_is_no_change_of_kubernetes():
+    def list_node(pages, kernel):
+        status = {"capacity": pages, "allocatable": pages, "nodeInfo": {"kernelVersion": kernel}}
+        return {"node.json": json.dumps({"metadata": {}, "status": status})}
+
+    assert compare(list_node({}, "6.8"), list_node({"hugepages-1Gi": "0"}, "7.2")) == []
 
 
 @cache

@@ -22,17 +22,19 @@ from lab.core.model import (
     EXIT_OK,
     EXIT_UNKNOWN,
     EXIT_USAGE,
+    Cell,
     Interrupted,
     NodeError,
 )
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Value
-from lab.upgrade import jobs, running
+from lab.upgrade import jobs, pairs, running
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
 OLD = "v1.37.1"
 NEW = "v1.37.2"
+SWAP = "pod memory.swap.max: max → 0 MiB"
 
 
 def add_experiment(root, name, claim=CLAIM):
@@ -263,9 +265,10 @@ def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, n
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert f"From {OLD} to {NEW}, 1 change to pods was confirmed in " in closing
-    assert f"Quantity {OLD} {NEW} Pods Example 1 memory.swap.max (pod) max 0 MiB 4 bundled: be Evidence: 1 " in closing
-    path, _, line = closing.split()[-1].partition(":")
+    assert f"From {OLD} to {NEW}, " in closing
+    assert "pods have other limits, scores or usage. Repetitions confirmed that in " in closing
+    assert f"- {SWAP} be " in closing
+    path, _, line = closing.rpartition("Evidence: ")[2].split()[0].partition(":")
     record = json.loads(Path(path).read_text().splitlines()[int(line) - 1])
     assert (record["pod"], record["files"]["memory.swap.max"]) == ("be", "0")
     assert sorted(runs.versions) == [OLD] * 2 + [NEW] * 2, "each experiment is a repetition of the other"
@@ -277,7 +280,12 @@ def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, 
 
     assert check([OLD]) == EXIT_OK
     closing = read_closing(capfd)
-    for row in ("class (pod) BestEffort", "cpu.weight (pod) 1 4", "cpu.max (pod) max", "oom_score_adj", "1000 937"):
+    for row in (
+        "BestEffort becomes Burstable",
+        "pod cpu.weight: 1 → 4",
+        "pod cpu.max: max",
+        "oom_score_adj: 1000 → 937",
+    ):
         assert row in closing
 
 
@@ -342,7 +350,7 @@ def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
     script(node, runs, {OLD: [set_score(100)] * 2, NEW: [set_score(500), set_score(700)]})
 
     assert check([NEW]) == EXIT_OK
-    assert "oom_score (container) 100 500 to 700 1 bundled: emp-burstable" in read_closing(capfd)
+    assert "oom_score: 100 → 500 to 700 emp-burstable (manifests/pods.yaml:" in read_closing(capfd)
 
 
 def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
@@ -350,9 +358,9 @@ def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert "slice (pod) kubepods-burstable kubepods-besteffort" in closing
+    assert "slice: kubepods-burstable → kubepods-besteffort" in closing
     assert "agree" not in closing
-    assert closing.endswith("Not listed: 1 difference that did not repeat.")
+    assert "Not listed: 1 difference that did not repeat." in closing
 
 
 def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd):
@@ -360,7 +368,7 @@ def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd
     node.texts_by_version[NEW] = set_swap("0")
 
     assert check([NEW]) == EXIT_UNKNOWN
-    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
+    assert SWAP in read_closing(capfd)
 
 
 def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd):
@@ -374,7 +382,7 @@ def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs
     assert "Undecided: 1 difference in bundled, which a repetition could not measure." in closing
     assert "did not repeat" not in closing
     assert check([NEW]) == EXIT_OK
-    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
+    assert SWAP in read_closing(capfd)
     assert len(runs.versions) == 5
 
 
@@ -392,7 +400,7 @@ def test_values_that_a_starved_node_hid_are_named_although_the_claims_hold(node,
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
     assert f"- a starved node left some values of {NEW} unknown: bundled (class)" in closing
-    assert "memory.swap.max (pod) max 0 MiB" in closing
+    assert SWAP in closing
     assert "(repetition" not in closing, "it has confirmed all that it had to"
 
 
@@ -422,7 +430,7 @@ def test_an_interrupted_repetition_continues(node, runs, capfd):
     assert check([NEW]) == EXIT_INTERRUPTED
     assert "1 of 1 measured claim held." in read_closing(capfd)
     assert check([NEW]) == EXIT_OK
-    assert "memory.swap.max (pod) max 0 MiB" in read_closing(capfd)
+    assert SWAP in read_closing(capfd)
     assert node.count_nodes() == 4
 
 
@@ -454,7 +462,7 @@ def test_a_new_setting_of_the_kubelet_is_named_in_a_line(node, runs, capfd):
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
     assert "no change to pods was confirmed" in closing
-    assert "that changed: newSetting (kubelet)." in closing
+    assert "Kubelet: newSetting: absent → 1" in closing
     assert closing.endswith(f"lab diff {OLD} {NEW} --experiment . --verbose")
 
 
@@ -466,8 +474,8 @@ def test_the_survey_is_confirmed_and_printed_before_any_other_experiment_starts(
 
     assert check([NEW]) == EXIT_OK
     assert runs.folders == ["experiments/survey", "experiments/survey", "."]
-    assert "memory.swap.max (pod) max 0 MiB 1 survey: emp-burstable" in " ".join(printed[0].split())
-    assert "memory.swap.max (pod) max 0 MiB 2 survey: emp-burstable" in read_closing(capfd)
+    assert f"{SWAP} emp-burstable (experiments/survey/manifests/pods.yaml:1) Sent" in " ".join(printed[0].split())
+    assert "pods.yaml:1) and 1 more" in read_closing(capfd)
 
 
 def test_each_stored_attempt_is_read_once(node, runs, monkeypatch):
@@ -492,7 +500,7 @@ def test_outdated_baselines_and_repetitions_fail_nothing(experiment, node, runs,
 
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
-    assert "memory.swap.max (pod) max 0 MiB" in closing
+    assert SWAP in closing
     assert "exited with" not in closing
     assert "refuses to mix" not in closing
 
@@ -504,3 +512,42 @@ def test_an_outdated_version_that_nobody_asked_about_is_named(experiment, runs, 
 
     assert check([NEW]) == EXIT_OK
     assert read_closing(capfd).endswith("measure the older ones again: - bundled: `lab summary .` has the command")
+
+
+def test_a_pod_that_no_longer_starts_is_repeated_and_listed(node, runs, capfd):
+    pods = json.loads(TEXTS["pods.json"])
+    [status] = [pod["status"] for pod in pods["items"] if pod["metadata"]["name"] == "be"]
+    status["phase"] = "Pending"
+    status["containerStatuses"][0]["state"] = {"waiting": {"reason": "CreateContainerError", "message": "no such user"}}
+    node.texts_by_version[NEW] = TEXTS | {"pods.json": json.dumps(pods)}
+    Path("manifests/be.yaml").write_text(POD.replace("emp-burstable", "be"))
+
+    check([NEW])
+    closing = read_closing(capfd)
+    assert (
+        "No longer runs, or is evicted - Running → Pending, container main waits (CreateContainerError) be" in closing
+    )
+    assert "Message: no such user" in closing
+    assert runs.versions.count(NEW) == 5
+
+
+@pytest.mark.parametrize("hashes", [("f3a1c2d4", "a0b1c2d3"), ("a0b1c2d3", "f3a1c2d4")])
+def test_builds_of_one_version_are_compared_in_the_typed_order(monkeypatch, hashes):
+    monkeypatch.setattr(pairs, "plan_companion", lambda job, version, purpose: SimpleNamespace(version=version))
+    lab = SimpleNamespace(store=SimpleNamespace(attempts=list))
+    builds = []
+    for digest, folder in zip(hashes, ("base/bin", "fix/bin"), strict=True):
+        builds.append(SimpleNamespace(cell=Cell(distro="upstream", version=f"{OLD}+{digest}"), version=folder, lab=lab))
+
+    planned, _ = pairs.plan_pairs(builds)
+    assert [(pair.before.version, pair.now.version) for pair in planned] == [(OLD, "base/bin"), ("base/bin", "fix/bin")]
+
+
+def test_a_node_that_fails_after_its_last_stage_is_not_run_again(experiment, runs, monkeypatch):
+    add_experiment(experiment, "other")
+    monkeypatch.setattr(running, "_get_exit_code", lambda job, code: EXIT_NODE)
+    collect = running.Runner._collect_finished
+    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
+
+    check([NEW])
+    assert runs.folders == [".", "experiments/other"]

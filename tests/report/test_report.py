@@ -22,8 +22,9 @@ from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
-from lab.report import ci, diff, diff_markdown, export, page, pictures, summary, terminal
+from lab.report import ci, diff, diff_text, export, page, pictures, summary, terminal
 from lab.report.analysis import Analysis, build_analyses, format_conclusion, format_versions
+from lab.report.quantities import classify_change
 from lab.report.selection import StageTable
 from lab.report.selection import select as select_for
 from lab.report.side_names import load_sides
@@ -349,7 +350,7 @@ def test_node_output_is_escaped_in_html():
     ],
 )
 def test_change_detection(a, b, expected):
-    assert diff.classify_change(a, b, SAMPLED) == expected
+    assert classify_change(a, b, SAMPLED) == expected
 
 
 @pytest.mark.parametrize(
@@ -364,19 +365,16 @@ def test_change_detection(a, b, expected):
     ],
 )
 def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected):
-    assert diff.classify_change([a], [b], rule, unit) == expected
+    assert classify_change([a], [b], rule, unit) == expected
 
 
 def test_a_diff_starts_with_a_summary_of_effects():
     analyses = [build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: analyses)
-    text = diff_markdown.render(diff.compare(*sides, EXPERIMENT), LABELS)
-    assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
-    assert (
-        diff.compare(*reversed(sides), EXPERIMENT)
-        .summarize()
-        .startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
-    )
+    text = diff_text.write(diff.compare(*sides, EXPERIMENT)).format_markdown()
+    assert text.startswith("## From v1.34.12 to v1.37.1, 2 pods get another class.")
+    assert "In all: 1 better, nothing worse; 15 of " in text
+    assert diff.compare(*reversed(sides), EXPERIMENT).summarize().startswith("From v1.37.1 to v1.34.12: 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
         load_sides(["1.33"], Path("results"), lambda folder: analyses)
 
@@ -626,7 +624,7 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: analyses)
     for markdown in (
         summary.render(analyses, select(readings)),
-        diff_markdown.render(diff.compare(*sides, EXPERIMENT), LABELS),
+        diff_text.write(diff.compare(*sides, EXPERIMENT)).format_markdown(),
     ):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)

@@ -85,7 +85,7 @@ class Rule:
 
     A cumulative counter grows with the time that a run took, so only whether it is zero counts. A setting, such as
     ``cpu.weight``, is computed from the pod's spec, so it does not depend on the order of events. A response says
-    whether the API server has accepted a request.
+    whether the API server has accepted a request. An aggregate is one value that rests on all repetitions.
     """
 
     is_compared: bool = True
@@ -94,6 +94,7 @@ class Rule:
     is_cumulative: bool = False
     is_setting: bool = False
     is_response: bool = False
+    is_aggregate: bool = False
 
 
 EXACT = Rule()
@@ -108,7 +109,7 @@ NOT_COMPARED = Rule(is_compared=False)
 class Value:
     """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is its raw line.
 
-    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
+    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the ``step``,
     the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
     ``subject`` is the same in every step and container: for ``start: container app cpu.weight``, it is
     ``cpu.weight (container)``. ``is_withheld`` means that it is missing because a starved node may have decided it.
@@ -123,6 +124,7 @@ class Value:
     name: str = ""
     rule: Rule = EXACT
     table_order: int = 0
+    step: str = ""
     owner: str = ""
     label: str = ""
     key: str = ""
@@ -304,6 +306,7 @@ class Field(Declaration[T]):
                 name=self.name,
                 rule=self.rule,
                 table_order=self.table_order,
+                step=place.step,
                 owner=owner,
                 label=label,
                 key=" ".join(keys),

@@ -5,7 +5,17 @@ from __future__ import annotations
 import statistics
 from dataclasses import replace
 
-from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Place, Record, locate_pod
+from lab.stages.common.declarations import (
+    NOT_COMPARED,
+    SAMPLED,
+    Alias,
+    Collection,
+    Field,
+    Place,
+    Record,
+    Rule,
+    locate_pod,
+)
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 
 
@@ -65,7 +75,8 @@ POD = Record[list[float] | None](
     locate=locate_pod,
 )
 COMPARED_POD = Record[Shares](
-    [Field("", compute_ratio, quantity="CPU against the first pod", rule=SAMPLED)], locate=locate_pod
+    [Field("", compute_ratio, quantity="CPU against the first pod", rule=Rule(is_sampled=True, is_aggregate=True))],
+    locate=locate_pod,
 )
 RECORD = Record[Shares](
     [

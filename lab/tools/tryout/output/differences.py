@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from lab.answers.differences import CLASS, OUTCOME, RESPONSE, Difference, Impact, compare_answers
 from lab.answers.documents import read_answers
-from lab.answers.subjects import join_subjects
 from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.core.version import Version
+from lab.report.changes.wording import join_names
 from lab.results.reading import Reading
 from lab.terminal import console
 from lab.tools.tryout.output.table import Line
@@ -40,8 +40,9 @@ class _Entry(NamedTuple):
     def describe(self) -> str:
         """Return words such as ``Running on v1.36.5, evicted on v1.37.1``. A rejection has its reasons elsewhere."""
         difference = self.difference
-        values = list(difference.short_values)
+        values = [difference.a, difference.b]
         if difference.path == RESPONSE:
+            values = [value.partition(":")[0] for value in values]
             values[0] += " by the API server"
         sides = ", ".join(f"{value} on {version}" for value, version in zip(values, self.versions, strict=True))
         return sides if difference.path in (RESPONSE, OUTCOME, CLASS) else f"{difference.path} is {sides}"
@@ -97,7 +98,7 @@ class VersionDifferences:
             for text in dict.fromkeys(map(_describe_report, reports)):
                 console.show(printable(text), "dim")
         elif subjects := [entry.difference.subject for entry in reports if not entry.difference.is_timed]:
-            text = f"Settings, statuses and messages that differ: {join_subjects(subjects, 4)}. --verbose lists them."
+            text = f"Settings, statuses and messages that differ: {join_names(subjects, 4)}. --verbose lists them."
             console.show(printable(text), "dim")
 
 
