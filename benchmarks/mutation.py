@@ -42,7 +42,10 @@ AREAS = {
         {f"lab.results.{name}": ["*"] for name in ("choice", "reference", "importing")},
         ["tests/results/test_choice.py", "tests/results/test_identity.py"],
     ),
-    "answers": ({f"lab.answers.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")}, ["tests/answers"]),
+    "answers": (
+        {f"lab.answers.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},
+        ["tests/answers"],
+    ),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
         ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],

@@ -254,7 +254,7 @@ def _compare_pods(a: Answer, b: Answer) -> Iterator[_Rated]:
 
 def _compare_outcomes(old: Outcome, new: Outcome) -> _Rated:
     """The kubelet's admission follows from the request. Repetitions decide every other outcome."""
-    found = _name(OUTCOME, old.text, new.text)
+    found = PathDifference(OUTCOME, OUTCOME, old.text, new.text, values=(old, new))
     states = {old.state, new.state}
     direction = Direction.from_ranks(old.state, new.state)
     message = old.words if direction is Direction.BETTER else new.words

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.answers.differences import Direction, Impact, compare_answers, pair_answers
+from lab.answers.differences import Difference, Direction, Impact, compare_answers, pair_answers
 from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
 from lab.core.frozen import frozen
@@ -170,10 +170,10 @@ class Diff:
 
     def _summarize_breaks(self) -> list[str]:
         """Count the pods that only the second side rejects or ends."""
-        pods = [(row.impact, row.key[1]) for row in self.answer_rows if row.answer and row.answer.is_breaking]
-        verbs = {Impact.REJECTION: "rejected", Impact.FAILURE: "evicted or ended"}
-        by_impact = group_pairs(sorted(set(pods)))
-        return [f"{count(len(names), 'pod')} newly {verbs[impact]}" for impact, names in by_impact.items()]
+        breaks = [row.answer for row in self.answer_rows if row.answer and row.answer.is_breaking]
+        pods = sorted({(entry.impact, _name_break(entry), entry.request.pod) for entry in breaks})
+        by_words = group_pairs((words, pod) for _, words, pod in pods)
+        return [f"{count(len(names), 'pod')} newly {words}" for words, names in by_words.items()]
 
     def summarize_effects(self) -> str:
         """Count the effects that are better or worse.
@@ -230,6 +230,13 @@ class Diff:
         }
 
 
+def _name_break(difference: Difference) -> str:
+    if difference.impact is Impact.REJECTION:
+        return "rejected"
+    _, outcome = difference.found.values
+    return "pending" if outcome.phase == "Pending" else "evicted or ended"
+
+
 def compare(a: Side, b: Side, experiment: Experiment, root: Path | None = None) -> Diff:
     """Compare the quantities of both sides. Raise UsageError if no cells match.
 
@@ -241,10 +248,9 @@ def compare(a: Side, b: Side, experiment: Experiment, root: Path | None = None) 
     shared = list_shared(pairs)
     # A published file is a selection.
     unpaired = ((), ()) if a.is_published or b.is_published else list_unpaired(a.cells, b.cells, pairs)
-    is_with_itself = False
+    is_with_itself = has_only_shared(pairs) and not _are_copies(a, b)
     # Whoever names the same results twice gets their values.
     if a.measurements != b.measurements:
-        is_with_itself = has_only_shared(pairs)
         pairs = drop_shared(pairs)
     labels = label_pairs(pairs)
     subjects = _find_subjects(pairs, experiment, root or experiment.folder)
@@ -261,6 +267,12 @@ def compare(a: Side, b: Side, experiment: Experiment, root: Path | None = None) 
         is_with_itself=is_with_itself,
         unpaired=unpaired,
     )
+
+
+def _are_copies(a: Side, b: Side) -> bool:
+    """Two names of one version, such as 1.37 and v1.37.1, are no copies: their user expects two results."""
+    old, new = ({attempt.path for cell in side.cells for attempt in cell.attempts.values()} for side in (a, b))
+    return a.measurements == b.measurements and (old != new or len(a.cells) > 1)
 
 
 def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, ExperimentSubjects]:

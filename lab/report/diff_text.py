@@ -87,6 +87,8 @@ def _write_heading(diff: Diff, entries: Sequence[Entry]) -> str:
         result = f"only defaults, settings or messages changed in the {compared} compared"
     elif not result:
         result = f"nothing changed in the {compared} compared"
+        if missing := counted.count("missing"):
+            result += f", but only one side has {count(missing, 'more value')}"
     if not has_own and diff.count_values():
         result += ", with values of the reference"
     return f"From {diff.a.title} to {diff.b.title}, {result}."

@@ -210,7 +210,7 @@ def test_a_diff_names_the_values_of_one_side(experiment, node, capfd):
     assert main([*RUN, "v1.37.1,v1.37.2"]) == 0
     capfd.readouterr()
     assert main(["diff", "v1.37.1", "v1.37.2", "-o", "markdown"]) == 0
-    assert "missing in v1.37.2: ctl-guaranteed (20 values)" in capfd.readouterr().out
+    assert "oom\\_score of ctl-guaranteed." in capfd.readouterr().out
 
 
 @pytest.mark.parametrize("elsewhere", [False, True])

@@ -80,7 +80,7 @@ def assert_article_is_beside_the_droplets(markdown, page):
         ["BestEffort", "Burstable"],
         ["1000", "-"],
         ["refuses it", "admits it"],
-        ["**14.3% (differs)**", "99.8%"],
+        ["14.3%", "99.8%"],
         ["unchanged", "unchanged"],
         ["**19.5 to 29.9 s (differs)**"] * 2,
     ]

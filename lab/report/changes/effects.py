@@ -164,7 +164,8 @@ def _is_limit(steps: Steps) -> bool:
 
 def _list_leaves(found: PathDifference) -> list[PathDifference]:
     """A map of quantities that only one side has is a change for each resource."""
-    old, new = ({} if value is MISSING else value for value in found.values)
+    values: list[Any] = [{} if value is MISSING else value for value in found.values]
+    old, new = values
     is_map = isinstance(old, dict) and isinstance(new, dict)
     return (is_map and list(compare_paths(old, new, found.steps))) or [found]
 
