@@ -18,6 +18,7 @@ REJECTED = "rejected"
 RESPONSE = "response"
 OUTCOME = "outcome"
 WARNINGS = "warnings"
+LEARNT_FIELD = "a field that kubectl refused as unknown"
 REPLICAS = "the number of admitted replicas"
 CLASS = "status.qosClass"
 CLASS_SUBJECT = "class (pod)"
@@ -134,7 +135,7 @@ def pair_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> 
     for request in {**a.by_request, **b.by_request}:
         old = a.by_request.get(request)
         new = b.by_request.get(request)
-        is_up = any(answer and answer.outcome and answer.outcome.state is State.UP for answer in (old, new))
+        is_up = any(answer and answer.outcome and answer.outcome.state > State.DOWN for answer in (old, new))
         if is_up and (pods is None or request.pod in pods):
             old = old or _find_absence(a, request)
             new = new or _find_absence(b, request)
@@ -204,7 +205,7 @@ def _compare_responses(a: JSON, b: JSON) -> Iterator[_Rated]:
         yield _Rated(_name(RESPONSE, *texts), Impact.REJECTION, direction=Direction.BETTER, words=tuple(old))
     else:
         if old != new:
-            yield _Rated(_name("rejection", *texts), Impact.REPORT)
+            yield _Rated(PathDifference("rejection", "the reason for a rejection", *texts), Impact.REPORT)
         yield from (rated._replace(words=()) for rated in _compare_warnings(a["warnings"], b["warnings"]))
 
 
@@ -223,7 +224,9 @@ def _compare_warnings(old: Sequence[str], new: Sequence[str]) -> Iterator[_Rated
     if old != new:
         texts = ("; ".join(warnings) or ABSENT for warnings in (old, new))
         added = tuple(warning for warning in new if warning not in old)
-        yield _Rated(_name(WARNINGS, *texts), Impact.REPORT, words=added)
+        is_learnt = any(warning.startswith(STRICT_ERRORS) and warning not in new for warning in old)
+        found = PathDifference(WARNINGS, LEARNT_FIELD if is_learnt else WARNINGS, *texts)
+        yield _Rated(found, Impact.REPORT, words=added)
 
 
 def _rate_path(found: PathDifference) -> Impact:
@@ -256,7 +259,8 @@ def _compare_outcomes(old: Outcome, new: Outcome) -> _Rated:
     """The kubelet's admission follows from the request. Repetitions decide every other outcome."""
     found = PathDifference(OUTCOME, OUTCOME, old.text, new.text, values=(old, new))
     states = {old.state, new.state}
-    direction = Direction.from_ranks(old.state, new.state)
+    # A pod that is not ready still runs.
+    direction = Direction.from_ranks(*(min(outcome.state, State.UNREADY) for outcome in (old, new)))
     message = old.words if direction is Direction.BETTER else new.words
     words = (message.strip(),) if message else ()
     if states == {State.REJECTED}:

@@ -17,8 +17,9 @@ class State(enum.IntEnum):
     REJECTED = enum.auto()
     DOWN = enum.auto()
     """It is pending, evicted, failed or gone, or one of its containers has failed."""
+    UNREADY = enum.auto()
     UP = enum.auto()
-    """It runs, or has succeeded."""
+    """It is ready, or has succeeded."""
 
 
 class Outcome(NamedTuple):
@@ -53,7 +54,10 @@ def read_outcome(status: JSON) -> Outcome:
         if trouble := _find_trouble(container):
             return Outcome(State.DOWN, phase, *trouble)
     if phase == "Running":
-        return Outcome(State.UP, phase)
+        is_unready = any(
+            entry["type"] == "Ready" and entry["status"] == "False" for entry in status.get("conditions", ())
+        )
+        return Outcome(State.UNREADY, phase, "not ready") if is_unready else Outcome(State.UP, phase)
     messages = [condition.get("message") for condition in status.get("conditions", ())]
     return Outcome(State.DOWN, phase, words=next(filter(None, messages), words))
 

@@ -6,6 +6,7 @@ import functools
 import os
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -69,6 +70,9 @@ def diff(
     if as_json or output == "json":
         console.show_json(differences.as_json())
         return
+    if differences.a.name == differences.b.name:
+        # Two folders that have only one version are both named after it.
+        differences = replace(differences, a=replace(differences.a, name=a), b=replace(differences.b, name=b))
     is_brief = output is None and not (verbose or console.is_verbose())
     text = diff_text.write(differences, is_brief=is_brief, other_changes=_locate_other_changes(experiment))
     if output is None:

@@ -179,12 +179,12 @@ class Diff:
         """Count the effects that are better or worse.
 
         They are only those that claims declare. So "nothing" needs an effect that has a direction, and no change beside
-        them that rejects a pod, ends it or lowers its class. Two copies of the same results need no such evidence.
+        them that rejects a pod, lowers its class or may be a failure. Two copies of the same results need none.
         """
         transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
         numbers = {"better": transitions.count((False, True)), "worse": transitions.count((True, False))}
         has_direction = any(None not in transition or self._is_copy for transition in transitions)
-        has_harm = any(row.direction is Direction.WORSE for row in self.list_changes())
+        has_harm = any(map(_may_be_harm, self.list_changes()))
         knows_all = has_direction and not has_harm
         return ", ".join(f"{number or 'nothing'} {word}" for word, number in numbers.items() if number or knows_all)
 
@@ -228,6 +228,11 @@ class Diff:
             "answers_compared": self.count_answers(),
             "unreadable_files": self.unreadable,
         }
+
+
+def _may_be_harm(quantity: Quantity) -> bool:
+    is_unrated = quantity.impact is Impact.FAILURE and quantity.direction is Direction.NEITHER
+    return is_unrated or quantity.direction is Direction.WORSE
 
 
 def _name_break(difference: Difference) -> str:

@@ -52,7 +52,7 @@ def write(diff: Diff, *, is_brief: bool = False, other_changes: Path | None = No
     if not (is_brief and diff.a.is_reference and diff.b.is_reference and not diff.shared):
         closing += diff.list_origins()
     if other_changes:
-        closing.append(f"What other experiments found is in {other_changes}.")
+        closing.append(f"Other experiments: {other_changes}.")
     lines = lay_out(entries, Layout(is_brief=is_brief, mark=mark), closing)
     lines += [Line(printable(text)) for text in _describe_one_sided(diff, is_brief)]
     effects = [effect for effect in diff.effects if effect.a.format() != effect.b.format()]
@@ -129,10 +129,10 @@ def _describe_one_sided(diff: Diff, is_brief: bool) -> Iterator[str]:
 
 def name_values(quantities: Sequence[Quantity], *, is_brief: bool) -> list[str]:
     """Return a phrase for each pod, with the names of its values."""
-    by_pod = group_pairs((row.key[1] or "the node", row.subject if is_brief else row.key[2]) for row in quantities)
+    by_pod = group_pairs((row.key[1] or "the node", row.key[2]) for row in quantities)
     if is_brief and len(by_pod) > MAX_PODS:
         return [f"{count(len(quantities), 'value')} of {', '.join(by_pod)}"]
-    return [f"{join_names(names, 2 if is_brief else len(names))} of {pod}" for pod, names in by_pod.items()]
+    return [f"{join_names(names, 1 if is_brief else len(names))} of {pod}" for pod, names in by_pod.items()]
 
 
 def _describe_effect(diff: Diff, effect: EffectPair) -> str:

@@ -150,6 +150,13 @@ def test_a_pod_that_stops_for_any_reason_is_a_failure_that_repetitions_decide(st
         assert found.direction is direction
 
 
+def test_a_pod_that_is_no_longer_ready_has_another_outcome():
+    unready = RUNNING | {"conditions": [{"type": "Ready", "status": "False"}]}
+    assert compare(list_pod(RUNNING), list_pod(unready)) == [
+        ("outcome", "Running", "Running, not ready", Impact.FAILURE, True)
+    ]
+
+
 def test_a_pod_that_one_attempt_was_not_given_is_not_gone():
     assert compare_answers(read_answers(list_pods(web=RUNNING)), read_answers(list_pods()), pods={"db"}) == []
 

@@ -462,7 +462,7 @@ def test_a_new_setting_of_the_kubelet_is_named_in_a_line(node, runs, capfd):
     assert check([NEW]) == EXIT_OK
     closing = read_closing(capfd)
     assert "no change to pods was confirmed" in closing
-    assert "Kubelet: newSetting: absent → 1" in closing
+    assert "Every kubelet: newSetting: absent → 1" in closing
     assert closing.endswith(f"lab diff {OLD} {NEW} --experiment . --verbose")
 
 

@@ -88,7 +88,7 @@ def assert_article_is_beside_the_droplets(markdown, page):
     for label, value in zip(LABELS, ("14.3%", "99.8%"), strict=True):
         assert re.search(f'<td data-version="{re.escape(label)}".*article.*{value}', page)
     for text in (markdown, page):
-        assert "Your results disagree with the article on the share of CPU (1.34) and the time" in text
+        assert "Your results disagree with the article on the time" in text
         assert "from the article's in the busy neighbour between measurements (stopped instead of running)." in text
         assert "matched by minor version" not in text
 

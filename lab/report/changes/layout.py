@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from lab.answers.differences import OUTCOME
+from lab.answers.differences import LEARNT_FIELD, OUTCOME
 from lab.answers.paths import ABSENT
 from lab.core.formatting import count, group_pairs
 from lab.core.frozen import frozen
@@ -82,8 +82,10 @@ def summarize(entries: Iterable[Entry]) -> str:
     """Count the pods under the first headings, as in ``2 pods are newly rejected, and 1 gets another class``."""
     members = [((entry.effect, owner.noun), owner) for entry in entries for owner, _ in entry.members]
     members = [(key, owner) for key, owner in members if key[0] in _VERBS]
-    # What changes on the node mostly follows from its pods.
+    # What changes on the node mostly follows from its pods, and so does the rejection of a step that creates one.
     members = [(key, owner) for key, owner in members if owner != NODE] or members
+    of_pods = {effect for (effect, noun), _ in members if noun == "pod"}
+    members = [(key, owner) for key, owner in members if owner.noun != "step" or key[0] not in of_pods]
     clauses = []
     last_noun = ""
     for (effect, noun), owners in list(group_pairs(members).items())[:MAX_CLAUSES]:
@@ -118,9 +120,9 @@ def _lay_out_briefly(entries: Sequence[Entry], layout: Layout) -> Iterator[Line]
         yield from _write_brief_entry(entry, layout)
     if rest := entries[len(shown) :]:
         topics = join_names([entry.first.topic for entry in rest], 2 * MAX_NAMES)
-        owners = {owner for entry in rest for owner, _ in entry.members}
-        places = [count(len(owners - {NODE}), "pod") if owners - {NODE} else "", NODE.name if NODE in owners else ""]
-        yield Line(f"Also {topics}, in {' and '.join(filter(None, places))}", 1)
+        first, *others = dict.fromkeys(owner for entry in rest for owner, _ in entry.members)
+        more = f" and {len(others)} more" if others else ""
+        yield Line(f"Also {topics}, in {first.cite()}{more}", 1)
 
 
 def _write_brief_entry(entry: Entry, layout: Layout) -> Iterator[Line]:
@@ -130,7 +132,7 @@ def _write_brief_entry(entry: Entry, layout: Layout) -> Iterator[Line]:
     if entry.effect is Effect.SETTING:
         yield Line(title, 1)
     elif entry.effect is Effect.DEFAULT:
-        yield Line(f"{title}, in {_count_members(entry, example)}", 1)
+        yield Line(f"{title} where it is not set ({_count_members(entry, example)})", 1)
     elif entry.effect in _ON_ONE_LINE:
         yield Line(f"{title}, in {where}", 1)
     else:
@@ -149,7 +151,7 @@ def _write_marked_title(entry: Entry, example: Change, layout: Layout) -> str:
     elif entry.effect is Effect.DEFAULT:
         title = f"Default of {title}"
     elif entry.effect is Effect.SETTING:
-        title = f"Kubelet: {title}"
+        title = f"Every kubelet: {title}"
     elif entry.effect is Effect.ACCEPTED and example.words and example.name != OUTCOME:
         title = f"Was rejected: {title}"
     versions = ", ".join(dict.fromkeys(version for _, version in entry.members))
@@ -159,7 +161,7 @@ def _write_marked_title(entry: Entry, example: Change, layout: Layout) -> str:
 
 def _count_members(entry: Entry, example: Change) -> str:
     owners = {owner for owner, _ in entry.members}
-    return _cite(example) if len(owners) == 1 else count(len(owners), example.owner.noun)
+    return example.owner.name if len(owners) == 1 else count(len(owners), example.owner.noun)
 
 
 def _cite(change: Change) -> str:
@@ -184,6 +186,8 @@ def _locate(entry: Entry, example: Change, layout: Layout) -> str:
         return text
     has_other_words = len({change.words for change in entry.changes}) > 1 and example.name != OUTCOME
     remark = " for the same field" if has_other_words else ""
+    if all(owner == example.owner for owner, _ in others):
+        return f"{text}; also on {', '.join(version for _, version in reversed(others))}"
     if layout.names_all:
         return f"{text}; also{remark}: {', '.join(map(_cite, reversed(others.values())))}"
     return f"{text}{',' if any(parts[1:]) else ''} and {len(others)} more{remark}"
@@ -191,7 +195,8 @@ def _locate(entry: Entry, example: Change, layout: Layout) -> str:
 
 def _describe_example(example: Change) -> Iterator[str]:
     if example.name == OUTCOME and example.words:
-        yield f"Message: {example.words}"
+        label = "Message before" if example.effect in (Effect.ACCEPTED, Effect.STARTED) else "Message"
+        yield f"{label}: {example.words}"
     if sent := describe_sent(example):
         yield f"Sent: {sent}"
 
@@ -215,10 +220,9 @@ def _describe_consequences(entry: Entry, example: Change) -> Iterator[str]:
 def _fold_reports(entries: Sequence[Entry], layout: Layout) -> str:
     """Name what timing cannot explain, and count the rest."""
     quantities = {id(change.quantity) for entry in entries for change in entry.changes}
-    total = f"{count(len(quantities), 'difference')} in statuses, events and messages"
+    total = f"{count(len(quantities), 'difference')} in statuses and messages"
     certain = [_name_report(entry.first) for entry in entries if not entry.is_timed]
-    # A path or the reason of an event says more than "warnings" does.
-    certain.sort(key=lambda name: name.isalpha() and name.islower())
+    certain.sort(key=lambda name: name != LEARNT_FIELD)
     if not certain:
         return f"{total}, which timing can cause. {layout.all_details}".strip()
     return f"{total}, such as {certain[0]}. {layout.all_details}".strip()

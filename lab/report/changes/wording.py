@@ -67,7 +67,7 @@ def write_title(entry: Entry, example: Change) -> str:
         return f"{name} {verb}, at most {f' {ARROW} '.join(_format_sides(example))}"
     before, after = _format_ranges(entry)
     if entry.effect is Effect.LIMITS and example.quantity.answer and ABSENT in (before, after):
-        return f"{name} is now added: {after}" if before == ABSENT else f"{name} is no longer added (was {before})"
+        return f"{name} is now added ({after})" if before == ABSENT else f"{name} is no longer added (was {before})"
     return f"{name}: {before} {ARROW} {after}"
 
 
@@ -86,8 +86,8 @@ def _format_range(entry: Entry, side: int) -> str:
     if len({_format_sides(change)[side] for change in entry.changes}) == 1:
         return _format_sides(entry.first)[side]
     ordered = sorted(entry.changes, key=lambda change: read_numbers(change)[side] or 0)
-    texts = [_format_median(change, side) for change in (ordered[0], ordered[-1])]
-    return " to ".join(dict.fromkeys(texts))
+    low, high = (_format_median(change, side) for change in (ordered[0], ordered[-1]))
+    return low if low == high else f"between {low} and {high}"
 
 
 def _format_median(change: Change, side: int) -> str:
@@ -102,20 +102,23 @@ def _abbreviate(old: str, new: str) -> tuple[str, str]:
     """Cut long values between words, so that the place where they differ stays."""
     if max(len(old), len(new)) <= MAX_VALUE_CHARS:
         return old, new
-    start = len(" ".join(_list_common_words(old, new)))
-    return _cut(old, start), _cut(new, start)
+    sides = [old.split(" "), new.split(" ")]
+    start = _count_common(*(words[:-1] for words in sides))
+    end = _count_common(*(words[:start:-1] for words in sides))
+    prefix = "… " if start else ""
+    suffix = " …" if end else ""
+    before, after = (" ".join(words[start : len(words) - end]) for words in sides)
+    return _cut(prefix + before + suffix), _cut(prefix + after + suffix)
 
 
-def _list_common_words(old: str, new: str) -> list[str]:
-    pairs = zip(old.split(" ")[:-1], new.split(" ")[:-1], strict=False)
-    return [word for word, _ in takewhile(lambda pair: pair[0] == pair[1], pairs)]
+def _count_common(old: Sequence[str], new: Sequence[str]) -> int:
+    """Count the words with which both start."""
+    return len(list(takewhile(lambda pair: pair[0] == pair[1], zip(old, new, strict=False))))
 
 
-def _cut(text: str, start: int = 0) -> str:
-    rest = text[start:].lstrip()
-    end = rest.find(" ", MAX_VALUE_CHARS)
-    kept = rest if end < 0 else f"{rest[:end]} …"
-    return f"… {kept}" if start else kept
+def _cut(text: str) -> str:
+    end = text.find(" ", MAX_VALUE_CHARS)
+    return text if end < 0 else f"{text[:end]} …"
 
 
 def format_whole(change: Change) -> str:

@@ -54,7 +54,7 @@ def check_count(entry, text):
     if entry.effect is Effect.SETTING:
         assert entry.first.name in text
     elif entry.effect is Effect.DEFAULT and len(pods) > 1:
-        assert f"in {len(pods)} pods" in text
+        assert f"({len(pods)} pods)" in text
     else:
         assert any(printable(pod) in text for pod in pods)
         assert len(pods) == 1 or f" and {len(pods) - 1} more" in text

@@ -88,7 +88,7 @@ def test_a_whole_small_list():
         "  Was rejected: spec.os: Forbidden",
         "    dddd (pods.yaml:4)",
         "Defaults and settings",
-        "  New default: containers[].stdin is false, in ccc (pods.yaml:3)",
+        "  New default: containers[].stdin is false where it is not set (ccc)",
     ]
 
 
@@ -96,9 +96,9 @@ def test_a_whole_small_list():
     ("pairs", "titles"),
     [
         ([(0, 1), (1, 0)], ["value: 0 → 1", "value: 1 → 0"]),
-        ([(1000, 993), (1000, -997)], ["value: 1000 → -997 to 993"]),
+        ([(1000, 993), (1000, -997)], ["value: 1000 → between -997 and 993"]),
         ([(2.54, 2.08), (11.98, 2.18)], ["value falls, at most 11.98 → 2.18"]),
-        ([("max", 64), ("max", 128), (64, "max")], ["value: max → 64 to 128", "value: 64 → max"]),
+        ([("max", 64), ("max", 128), (64, "max")], ["value: max → between 64 and 128", "value: 64 → max"]),
         ([("a", "b"), ("a", "c")], ["value: a → b", "value: a → c"]),
     ],
 )
@@ -114,8 +114,8 @@ def test_containers_and_steps_are_named():
 
 def test_long_values_keep_the_place_where_they_differ():
     start = "word " * 60
-    title = write([measure("web", "log", f"{start}old", f"{start}new")])[1]
-    assert title == "  log: … old → … new"
+    title = write([measure("web", "log", f"{start}old {start}", f"{start}new {start}")])[1]
+    assert title == "  log: … old … → … new …"
 
 
 @pytest.mark.parametrize("is_brief", [True, False])

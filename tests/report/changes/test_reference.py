@@ -71,7 +71,7 @@ def test_an_entry_leads_to_the_manifest_of_its_pod(capfd):
     assert "11 pods are newly rejected, 5 get another class" in output
     assert "pod-network-isolated" not in output
     assert "Dropped before, now kept - lifecycle.stopSignal: SIGINT, in stop-signal" in output
-    assert "New default: httpGet.protocol is HTTP1, in 2 pods" in output
+    assert "New default: httpGet.protocol is HTTP1 where it is not set (2 pods)" in output
     places = re.findall(r"([\w-]+) \(([\w/.-]+):(\d+)\)", output)
     assert len(places) > 5
     for pod, file, line in places:
@@ -138,3 +138,15 @@ def test_a_manifest_that_was_edited_since_is_not_quoted(tmp_path, capfd):
     assert "11 pods are newly rejected" in output
     assert "dry-runs.yaml" not in output
     assert "New default" not in output
+
+
+def test_nothing_worse_does_not_stand_under_a_possible_failure(capfd):
+    output = read_diff(capfd, "v1.34.4", "v1.34.12", "--experiment", ROOT / "experiments/more-memory")
+    assert "ready: true → false" in output
+    assert "nothing worse" not in output
+
+
+def test_two_folders_with_one_version_have_their_own_names(capfd, monkeypatch):
+    monkeypatch.chdir(ROOT / "tests/released")
+    output = read_diff(capfd, "0.11.1/results", "0.11.2/results", "--experiment", "0.11.2")
+    assert output.startswith("From 0.11.1/results to 0.11.2/results, ")
