@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import lru_cache
 
+import yaml
+
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment import NAMESPACE, Experiment
@@ -34,6 +36,12 @@ def read_items(experiment: Experiment, *, required: bool = False) -> Mapping[str
     if not path.is_file():
         raise UsageError(f"{_KEY}: {path} is not a file; its path starts at the folder that has CLAIM.md")
     return _parse_pods(read_text(path), str(path))
+
+
+def list_objects(experiment: Experiment) -> list[JSON]:
+    """Return the objects that the stage applies before it submits the pods."""
+    documents = [yaml.safe_load_all(text) for text in experiment.render_stage(STAGE_NAME).values()]
+    return [obj for objects in documents for obj in objects if isinstance(obj, dict)]
 
 
 @lru_cache(maxsize=8)

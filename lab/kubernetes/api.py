@@ -14,7 +14,7 @@ from urllib3.util import Retry
 
 from lab.core.formatting import keep_end
 from lab.core.model import CommandError
-from lab.nodes.host import Completed
+from lab.kubernetes.responses import Response
 
 _PATHS = {
     "Namespace": "api/v1/namespaces",
@@ -89,13 +89,14 @@ class Api:
             self._request("PATCH", f"{collection}/{metadata['name']}?{_APPLY_QUERY}", document)
         return True
 
-    def post(self, path: str, body: Any) -> Completed:
+    def post(self, path: str, body: Any) -> Response:
         """Emulate ``kubectl create --raw``, which prints warnings and a rejection on standard error."""
         response = self._send("POST", path, body, _TIMEOUT_S)
         lines = [f"Warning: {text}" for text in _list_warnings(response)]
         if not response.ok:
             lines += _describe_rejection(response)
-        return Completed(
+        return Response(
+            status=response.status_code,
             exit_status=0 if response.ok else 1,
             stdout=response.text if response.ok else "",
             stderr="".join(f"{line}\n" for line in lines),
@@ -134,10 +135,15 @@ def _describe_rejection(response: requests.Response) -> list[str]:
         if status["reason"] != "Invalid":
             return [f"Error from server ({status['reason']}): {status['message']}"]
         details = status["details"]
-        causes = dict.fromkeys(f"* {cause['field']}: {cause['message']}" for cause in details["causes"])
-        return [f'The {details["kind"]} "{details["name"]}" is invalid: ', *causes]
+        causes = dict.fromkeys(map(_describe_cause, details["causes"]))
+        return [f'The {details["kind"]} "{details.get("name", "")}" is invalid: ', *causes]
     except (ValueError, LookupError, TypeError):
         return [f"Error from server: {_extract_message(response)}"]
+
+
+def _describe_cause(cause: dict[str, str]) -> str:
+    """The refusal of an admission policy is about no field."""
+    return f"* {cause['field']}: {cause['message']}" if cause.get("field") else f"* {cause['message']}"
 
 
 def _extract_message(response: requests.Response) -> str:

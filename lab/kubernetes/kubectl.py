@@ -11,6 +11,7 @@ from lab.core.formatting import keep_end
 from lab.core.frozen import frozen
 from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
+from lab.kubernetes.responses import LOG_STATUS, Response
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
@@ -73,11 +74,12 @@ class Kubectl:
             args.append("--dry-run=server")
         return self.call(*args, "-o", "name", stdin=manifest, check=check, repeatable=dry_run)
 
-    def post(self, path: str, obj: JSON) -> Completed:
-        """Send a request that stores nothing, such as a dry run, and return the response as kubectl prints it."""
+    def post(self, path: str, obj: JSON) -> Response:
+        """Send a request that may be repeated, such as a dry run, and return the response."""
         if self.api:
             return self.api.post(path, obj)
-        return self.call("create", "--raw", path, "-f", "-", stdin=json.dumps(obj), check=False, repeatable=True)
+        args = ("create", "--raw", path, LOG_STATUS, "-f", "-")
+        return Response.from_kubectl(self.call(*args, stdin=json.dumps(obj), check=False, repeatable=True))
 
     def wait_ready(self, since: str, deadline: Deadline, observe: Callable[[Status], None]) -> None:
         """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock.

@@ -8,13 +8,14 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import asdict
+from functools import partial
 
 from lab.core.frozen import frozen
-from lab.core.model import ParseError, Raw, canonical_json
+from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment import NAMESPACE, Experiment
-from lab.experiment.dry_runs import STAGE_NAME, read_pods
-from lab.kubernetes.kubectl import require_response
-from lab.stages.common.admission import format_rejection
+from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_pods
+from lab.stages.common import admission_waits
+from lab.stages.common.admission import format_rejection, wait_for_namespace
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
@@ -37,13 +38,20 @@ def validate(setup: Setup) -> None:
 
 
 def collect(ctx: StageContext) -> None:
-    """Apply the objects of the stage, and submit every pod."""
+    """Apply the objects of the stage, and submit every pod. A failure keeps the responses before it."""
     ctx.apply_objects(STAGE_NAME)
+    objects = list_objects(ctx.experiment)
+    if admission_waits.has_kind(objects, "ResourceQuota"):
+        admission_waits.wait_for_quotas(ctx)
+    if admission_waits.has_kind(objects, "ValidatingAdmissionPolicy"):
+        admission_waits.wait_for_policies(ctx)
     lines = []
-    for name, pod in read_pods(ctx.experiment).items():
-        response = require_response(ctx.kubectl.post(PATH, pod))
-        lines.append(json.dumps({"pod": name, **asdict(response)}) + "\n")
-    ctx.save(FILE, "".join(lines))
+    try:
+        for name, pod in read_pods(ctx.experiment).items():
+            response = wait_for_namespace(partial(ctx.kubectl.post, PATH, pod)).require_verdict()
+            lines.append(json.dumps({"pod": name, **asdict(response)}) + "\n")
+    finally:
+        ctx.save(FILE, "".join(lines))
 
 
 @frozen(kw_only=True)
@@ -64,13 +72,18 @@ def parse(raw: Raw) -> Mapping[str, DryRun]:
         is_accepted = record["exit_status"] == 0
         dry_runs[record["pod"]] = DryRun(
             is_accepted=is_accepted,
-            qos=json.loads(record["stdout"])["status"]["qosClass"] if is_accepted else "",
+            qos=_read_class(record) if is_accepted else "",
             message="" if is_accepted else format_rejection(record["stderr"]),
             source=f"{FILE}:{number}",
         )
     if not dry_runs:
         raise ParseError(f"{FILE} has no response", raw[FILE])
     return dry_runs
+
+
+def _read_class(record: JSON) -> str:
+    """The records of `lab try` have a ``result``, and are about objects of any kind."""
+    return "" if "result" in record else str(json.loads(record["stdout"])["status"]["qosClass"])
 
 
 def _locate(dry_run: DryRun) -> str:

@@ -13,6 +13,7 @@ from lab.nodes.host import finish_command
 from lab.stages.common.context import StageContext
 from lab.tools.tryout import adhoc
 from tests.helpers.manifests import parse_workloads
+from tests.helpers.responses import add_status
 
 QUOTA_NAMESPACE = "lab-home-1"
 INVALID = "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0"
@@ -67,7 +68,8 @@ class Server:
             stdout = json.dumps({**body, "status": {"qosClass": "Burstable"}})
         elif body:
             stdout, stderr = self._create(body["items"])
-        return finish_command("test", command, 0, int(bool(stderr)), stdout.encode(), stderr.encode())
+        status = int(bool(stderr))
+        return finish_command("test", command, 0, status, stdout.encode(), add_status(command, status, stderr).encode())
 
     def _read_quota(self):
         if self.reads_left == 0:

@@ -1,10 +1,13 @@
 """The dry-run stage: its file of pods, and the responses of a real API server."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from lab.core.model import ParseError, UsageError
+from lab.core.model import CommandError, ParseError, UsageError
 from lab.experiment import Experiment
 from lab.experiment.dry_runs import read_pods
+from lab.kubernetes.responses import Response
 from lab.results.store import Store
 from lab.stages import dry_run
 from tests.conftest import ROOT
@@ -58,3 +61,15 @@ def test_the_responses_of_a_real_server_are_read():
 def test_no_response_is_no_result():
     with pytest.raises(ParseError):
         dry_run.parse({dry_run.FILE: ""})
+
+
+def test_a_failure_keeps_the_responses_before_it(tmp_path):
+    load(tmp_path, f"{POD}---\n{POD.replace('web', 'db')}")
+    responses = [Response(status=status, exit_status=1, stdout="", stderr="no", seconds=0) for status in (422, 500)]
+    saved = {}
+    ctx = Mock(experiment=Experiment.load(tmp_path), save=saved.__setitem__)
+    ctx.kubectl.post.side_effect = responses
+
+    with pytest.raises(CommandError, match="HTTP status 500"):
+        dry_run.collect(ctx)
+    assert {name: pod.message for name, pod in dry_run.parse(saved).items()} == {"web": "no"}

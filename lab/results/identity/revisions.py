@@ -12,7 +12,7 @@ from functools import cache
 
 from lab.core.frozen import frozen
 from lab.core.model import JSON, Stamp
-from lab.experiment import Experiment
+from lab.experiment import Experiment, dry_runs
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
@@ -101,6 +101,13 @@ def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
             if get_mapping(container, "lifecycle").get("postStart"):
                 return True
     return False
+
+
+def _submits_under_admission_objects(attempt: Attempt, experiment: Experiment) -> bool:
+    if attempt.stage != dry_runs.STAGE_NAME:
+        return False
+    kinds = {obj.get("kind") for obj in dry_runs.list_objects(experiment)}
+    return not kinds.isdisjoint(("ResourceQuota", "ValidatingAdmissionPolicy"))
 
 
 def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
@@ -225,6 +232,12 @@ CHANGES = (
         name="changes",
         before="the steps stage saw the status of a pod only at the end of each step",
         affects=_may_have_brief_states,
+    ),
+    Change(
+        revision=9,
+        name="admission",
+        before="the dry-run stage did not wait until a quota or a validating admission policy applied",
+        affects=_submits_under_admission_objects,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, field, replace
+from http import HTTPStatus
+from typing import TypeVar
 
 from lab.core.frozen import frozen
 from lab.core.model import JSON, NodeError, Raw
@@ -16,6 +18,7 @@ from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
+from lab.kubernetes.responses import Response
 from lab.manifest.controllers import add_revision, build_claims
 from lab.manifest.owners import is_job, is_partial
 from lab.manifest.workloads import get_group, get_mapping
@@ -23,6 +26,8 @@ from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_quota_namespaces
 from lab.stages.common.quota_usage import end_pods, read_usage
+
+CompletedT = TypeVar("CompletedT", bound=Completed)
 
 ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
@@ -77,20 +82,19 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     return original
 
 
-def _submit_owner(kubectl: Kubectl, owner: JSON, namespace: str) -> Completed:
+def _submit_owner(kubectl: Kubectl, owner: JSON, namespace: str) -> Response:
     """Return the response to a workload, of which only the namespace is changed."""
     moved = {**owner, "metadata": {**get_mapping(owner, "metadata"), "namespace": namespace}}
     root = "apis" if get_group(owner) else "api"
     response = _post(kubectl, moved, f"/{root}/{owner['apiVersion']}", f"{owner['kind'].lower()}s")
-    return response if _is_not_found(response) else require_response(response)
+    return response if _is_not_found(response) else response.require_verdict()
 
 
-def _is_not_found(response: Completed) -> bool:
-    """Return whether the status has the reason NotFound. Its message differs between versions."""
-    return response.stderr.startswith("Error from server (NotFound)")
+def _is_not_found(response: Response) -> bool:
+    return response.status == HTTPStatus.NOT_FOUND
 
 
-def _name_unserved(response: Completed, owner: JSON) -> Completed:
+def _name_unserved(response: Response, owner: JSON) -> Completed:
     """A 404 for a new object means that its API version is not served, but does not name it."""
     if not _is_not_found(response):
         return response
@@ -190,24 +194,19 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
 
 def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
     """Return the API server's response to an object, which it does not store."""
-    return require_response(_post(kubectl, obj, api, resource))
+    return _post(kubectl, obj, api, resource).require_verdict()
 
 
-def _post(kubectl: Kubectl, obj: JSON, api: str, resource: str) -> Completed:
+def _post(kubectl: Kubectl, obj: JSON, api: str, resource: str) -> Response:
     namespace = obj["metadata"]["namespace"]
     path = f"{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
-    body = json.dumps(obj)
-
-    def create() -> Completed:
-        return kubectl.call("create", "--raw", path, "-f", "-", stdin=body, check=False, repeatable=True)
-
-    return wait_for_namespace(create)
+    return wait_for_namespace(lambda: kubectl.post(path, obj))
 
 
-def wait_for_namespace(create_pod: Callable[[], Completed]) -> Completed:
+def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:
     """Repeat a request while every pod is rejected, because the controllers lag behind a new namespace or quota."""
 
-    def probe() -> tuple[Completed | None, str]:
+    def probe() -> tuple[CompletedT | None, str]:
         result = create_pod()
         if any(text in result.stderr for text in NAMESPACE_NOT_READY):
             return None, result.stderr
@@ -253,8 +252,8 @@ def list_reasons(text: str) -> list[str]:
     lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
     message = "\n".join(line for line in lines if line)
     reasons = _SUBJECT.sub("", message)
-    # kubectl lists several reasons as bullets, each at the start of a line.
-    return [reason.replace("\n", " ") for reason in reasons.removeprefix("* ").split("\n* ")]
+    # kubectl lists several reasons as bullets, each at the start of a line. One without a field keeps its colon.
+    return [reason.replace("\n", " ").removeprefix(": ") for reason in reasons.removeprefix("* ").split("\n* ")]
 
 
 def format_claim_rejection(template: str, text: str) -> str:

@@ -2,7 +2,7 @@
 
 import json
 import re
-from dataclasses import replace
+from dataclasses import astuple, replace
 from types import SimpleNamespace
 
 import pytest
@@ -16,6 +16,7 @@ from lab.nodes.host import Completed, finish_command
 from lab.stages.common import admission
 from tests.helpers.captures import ROOT, cut, edit_json
 from tests.helpers.raw import ABSENT, read_raw, set_fields
+from tests.helpers.responses import add_status
 
 FOLDER = ROOT / "tests/data/captures/admission"
 RAW = read_raw(FOLDER / "raw")
@@ -73,9 +74,8 @@ class Cluster:
             assert (body["apiVersion"], body["kind"]) == ("v1", "List")
             self.replicas += body["items"]
             response = self.created
-        return finish_command(
-            "test", command, 0, response.exit_status, response.stdout.encode(), response.stderr.encode()
-        )
+        stderr = add_status(command, response.exit_status, response.stderr)
+        return finish_command("test", command, 0, response.exit_status, response.stdout.encode(), stderr.encode())
 
     def check(self, name, spec=None, **fields):
         case = Case(name=name, spec=SPECS[name.partition("-")[0]] | (spec or {}), **fields)
@@ -98,7 +98,8 @@ def accept(name, **options):
 )
 def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fields):
     cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
-    assert replace(cluster.check(name, **fields), seconds=0) == replace(respond(name), seconds=0)
+    response = cluster.check(name, **fields)
+    assert (response.exit_status, response.stdout, response.stderr) == astuple(respond(name))[:3]
     admissions = admission.read_admissions(cluster.raw)
     stored = admissions[name]
     captured = admission.read_admissions(RAW)[name]

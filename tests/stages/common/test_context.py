@@ -7,7 +7,7 @@ import pytest
 from lab.core.model import CommandError
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.nodes.host import Completed
+from lab.kubernetes.responses import Response
 from lab.stages.common import context
 from lab.stages.common.context import StageContext
 from tests.conftest import ROOT
@@ -52,12 +52,16 @@ def test_a_pod_of_an_earlier_stage_is_reused_only_with_the_same_load(tmp_path, c
     assert cluster.kubectl.request_deletion.called == cluster.kubectl.apply.called == is_replaced
 
 
+def reject(stderr):
+    return Response(status=422, exit_status=1, stdout="", stderr=stderr, seconds=0)
+
+
 def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
     experiment = Experiment.from_cases(tmp_path, {}, {"web": Case(name="web", spec={"containers": [{"name": "a"}]})})
     cluster = Mock()
     cluster.kubectl.get.return_value = {"items": []}
     stderr = 'The Pod "web" is invalid: spec.x: Forbidden'
-    cluster.kubectl.call.return_value = Completed(exit_status=1, stdout="", stderr=stderr, seconds=0)
+    cluster.kubectl.post.return_value = reject(stderr)
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
 
     assert ctx.create_pods(["web"]) == {"web": "rejected: spec.x: Forbidden"}
@@ -86,7 +90,7 @@ def test_a_pod_records_that_the_node_could_not_run_its_services(tmp_path, has_se
     experiment = Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases)
     cluster = make_cluster()
     cluster.has_services = has_services
-    cluster.kubectl.call.return_value = Completed(exit_status=1, stdout="", stderr="The Pod is invalid", seconds=0)
+    cluster.kubectl.post.return_value = reject("The Pod is invalid")
     raw = {}
     ctx = StageContext(cluster=cluster, experiment=experiment, save=raw.__setitem__, params={}, seed=0, progress=print)
 

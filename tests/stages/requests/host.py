@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from unittest.mock import Mock
 
+from lab.kubernetes.responses import LOG_STATUS
 from lab.nodes.host import UNPACK, Command, Completed, finish_command
 from tests.stages.requests import responses, transcript
 from tests.stages.requests.cluster import FakeCluster
@@ -35,6 +36,9 @@ class RecordingHost:
             except responses.Rejection as rejection:
                 status = 1
                 stderr = str(rejection)
+        if LOG_STATUS in command.argv:
+            http_status = "403 Forbidden" if status else "201 Created"
+            stderr = f'I0115 08:00:00.000000 7 round_trippers.go:632] "Response" verb="POST" url="/" status="{http_status}"\n{stderr}'
         return finish_command(self.name, command, self.cluster.clock.now_s, status, stdout.encode(), stderr.encode())
 
     def put(self, files: Mapping[str, Path], *, mode: int) -> None:

@@ -107,7 +107,21 @@ def get_quota(cluster, stdin):
     return {"status": {"used": {"pods": "0"}}} if is_counted else {}
 
 
-@responds_to(r"kubectl create --raw \S+dryRun=All\S* -f -")
+@responds_to(r"kubectl get --raw \S+/lab/resourcequotas")
+def list_quotas(cluster, stdin):
+    quota = {"metadata": {"name": "pods"}, "spec": {"hard": {"pods": "1"}}}
+    status = {"status": quota["spec"]} if cluster.clock.now_s >= REACTION_S else {}
+    return {"items": [quota | status]}
+
+
+@responds_to(r"kubectl create --raw \S+/podtemplates\?dryRun=All .*")
+def admit_template(cluster, stdin):
+    """The API server is slow to load a policy that refuses everything."""
+    if cluster.clock.now_s >= 2 * REACTION_S:
+        raise Rejection("ValidatingAdmissionPolicy denied request")
+
+
+@responds_to(r"kubectl create --raw \S+dryRun=All\S* \S+ -f -")
 @responds_to(r"kubectl create -f - --dry-run=server -o name")
 def admit_pod(cluster, stdin):
     pod = yaml.safe_load(stdin)

@@ -88,6 +88,15 @@ SCENARIOS = {
         manifests={"web.yaml": WEB, "../dry-runs.yaml": f"{WEB}---{WEB.replace('web', 'other')}"},
         events={0: lambda cluster: cluster.rejected_pods.add("other")},
     ),
+    "dry-run-admission": Scenario(
+        stage="dry-run",
+        cases='stages.dry-run.manifest = "dry-runs.yaml"',
+        manifests={
+            "quota.yaml": "{apiVersion: v1, kind: ResourceQuota, metadata: {name: pods}, spec: {hard: {pods: 1}}}",
+            "policy.yaml": "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: p}}",
+            "../dry-runs.yaml": WEB,
+        },
+    ),
     "cpu": Scenario(stage="cpu", cases="cases.plain = {}"),
     "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
     "eviction-priority": Scenario(
