@@ -199,8 +199,8 @@ def _compare_responses(a: JSON, b: JSON) -> Iterator[_Rated]:
         yield _Rated(_name(RESPONSE, *texts), Impact.REJECTION, direction=Direction.WORSE, words=tuple(new))
     elif are_both_stored:
         yield from _compare_warnings(a["warnings"], b["warnings"])
-        for found in compare_paths(a.get("object", {}), b.get("object", {})):
-            yield _Rated(found, _rate_path(found))
+        if "object" in a and "object" in b:
+            yield from (_Rated(found, _rate_path(found)) for found in compare_paths(a["object"], b["object"]))
     elif old is not None and new is None:
         yield _Rated(_name(RESPONSE, *texts), Impact.REJECTION, direction=Direction.BETTER, words=tuple(old))
     else:
@@ -222,10 +222,10 @@ def _format_response(reasons: Sequence[str] | None) -> str:
 
 def _compare_warnings(old: Sequence[str], new: Sequence[str]) -> Iterator[_Rated]:
     if old != new:
-        texts = ("; ".join(warnings) or ABSENT for warnings in (old, new))
+        old_text, new_text = ("; ".join(warnings) or ABSENT for warnings in (old, new))
         added = tuple(warning for warning in new if warning not in old)
         is_learnt = any(warning.startswith(STRICT_ERRORS) and warning not in new for warning in old)
-        found = PathDifference(WARNINGS, LEARNT_FIELD if is_learnt else WARNINGS, *texts)
+        found = PathDifference(WARNINGS, LEARNT_FIELD if is_learnt else WARNINGS, old_text, new_text)
         yield _Rated(found, Impact.REPORT, words=added)
 
 

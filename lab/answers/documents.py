@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from http import HTTPStatus
 from typing import NamedTuple
 
 from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noise
@@ -137,7 +138,8 @@ def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]
 
 def _read_dry_run(response: JSON) -> JSON:
     content = _read_response(response["exit_status"], response["stderr"])
-    if not response["exit_status"]:
+    # An object that exists already is accepted, but not returned.
+    if not response["exit_status"] and response.get("status") != HTTPStatus.CONFLICT:
         content["object"] = remove_object_noise(json.loads(response["stdout"]))
     return content
 

@@ -134,7 +134,9 @@ def _find_key(value: Any, step: str | int | Member) -> str | int | None:
     if isinstance(value, dict):
         # The API server writes the key of a map in brackets, as it does an index.
         key = step.name if isinstance(step, Member) else step
-        return key if value.get(key) is not None else None
+        # Some messages have the name of the field in Go, such as LoadBalancerSourceRanges.
+        spellings = (key, key[:1].lower() + key[1:]) if isinstance(key, str) else (key,)
+        return next((spelling for spelling in spellings if value.get(spelling) is not None), None)
     if not isinstance(value, list) or isinstance(step, str):
         return None
     if isinstance(step, int):

@@ -45,6 +45,8 @@ class TryFlags:
     kubeconfig: str | None
     results: Path | None
     artifacts: Path | None
+    strict: bool
+    as_json: bool
 
     @classmethod
     def from_arguments(cls, arguments: Mapping[str, Any]) -> TryFlags:
@@ -95,6 +97,8 @@ def _list_node_flags(flags: TryFlags, nodes: NodeFlags) -> list[str]:
         "--duration": flags.duration,
         "--image-archive": flags.image_archive,
         "--find-limit": flags.find_limit,
+        "--strict": flags.strict,
+        "--json": flags.as_json,
     }
     given = _list_given(values) + nodes.list_flags()
     from_environment = Path(os.environ.get("LAB_ARTIFACTS", ""))
@@ -132,8 +136,8 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     from lab.tools.tryout.sizing import Size, add_room_to_grow
 
     size = Size(flags.node_cpus or 0, flags.parse_memory_mib())
-    provider = _choose_provider(flags, nodes, size)
-    cells = _choose_cells(flags, provider)
+    provider = choose_provider(flags, nodes)
+    cells = choose_cells(flags, provider)
     user_mode_cpus = _find_cpu_limit(flags, provider)
 
     experiment = adhoc.build_experiment(workloads, folder, **_build_tables(flags, size))
@@ -159,10 +163,11 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     return replace(plan, kept_images=kept_images), lab
 
 
-def _choose_provider(flags: TryFlags, nodes: NodeFlags, size: Size) -> type[Provider]:
+def choose_provider(flags: TryFlags, nodes: NodeFlags) -> type[Provider]:
+    """Return the provider of the nodes, or raise UsageError if it cannot serve the flags."""
     # A token in the environment must not make a quick question cost money.
     provider = nodes.choose(default="local")
-    if (size.cpus or size.memory_mib) and not provider.is_local:
+    if (flags.node_cpus or flags.node_memory) and not provider.is_local:
         raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
     if flags.image_archive and not provider.is_local:
         raise UsageError(f"--image-archive needs a local node: remove it, or provider {provider.name}")
@@ -170,19 +175,25 @@ def _choose_provider(flags: TryFlags, nodes: NodeFlags, size: Size) -> type[Prov
     return provider
 
 
-def _choose_cells(flags: TryFlags, provider: type[Provider]) -> tuple[Cell, ...]:
+def choose_cells(flags: TryFlags, provider: type[Provider]) -> tuple[Cell, ...]:
+    """Return a cell for each version."""
     from lab.runner.cells import make_cells
     from lab.runner.validation import choose_distro
 
     distro = choose_distro(provider)
-    versions = flags.versions or choose_default_versions(distro, keep=flags.keep or flags.find_limit)
+    versions = choose_versions(flags, distro)
     cells = make_cells(open_releases(), distro, versions, flags.gate or (), ())
     if flags.find_limit and len(cells) > 1:
         raise UsageError(f"--find-limit searches on one node: name one version instead of {versions}")
     return cells
 
 
-def choose_default_versions(distro: str, *, keep: bool) -> str:
+def choose_versions(flags: TryFlags, distro: str = "upstream") -> str:
+    """Return the value of ``--versions``, or its default."""
+    return flags.versions or _choose_default_versions(distro, keep=flags.keep or flags.find_limit)
+
+
+def _choose_default_versions(distro: str, *, keep: bool) -> str:
     """Return the last minor version without the QoS fix and the first one with it, or the newest for a kept node."""
     from lab.kubernetes.releases import KNOWN
     from lab.rules.qos import CLASS_GATES, FIX_GATE

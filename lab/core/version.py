@@ -74,3 +74,9 @@ class Version:
 
     def __str__(self) -> str:
         return self.text
+
+
+def rank_version(text: str) -> tuple[Version, bool]:
+    """Return a sort key for a comparison. Builds of one version follow its release, and otherwise keep their order."""
+    plain = Version.parse(text).plain
+    return Version.parse(plain), text != plain

@@ -15,6 +15,12 @@ from lab.kubernetes.pki import CERTIFICATE_SUBJECTS
 from lab.nodes.local import network
 
 CREDENTIALS = "/etc/lab"
+CONTROL_PLANE_ENVIRONMENT = {
+    # These processes are short-lived: trading memory for CPU time saves a fifth of the startup cost.
+    "GOGC": "400",
+    # They only connect to each other and to the node.
+    "NO_PROXY": "*",
+}
 
 CONTAINERD = f"""\
 version = 3

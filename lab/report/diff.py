@@ -5,7 +5,7 @@ Each side is a set of stored attempts or a TOML file of published values, like `
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -33,6 +33,9 @@ from lab.results.contrast import Contrast, combine, contrast, format_changes, li
 from lab.results.reading import Reading
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
+
+FindSubject = Callable[[str], Subject]
+"""Returns the pod with a name, or the node for an empty one."""
 
 
 @frozen(kw_only=True)
@@ -280,18 +283,36 @@ def _are_copies(a: Side, b: Side) -> bool:
     return a.measurements == b.measurements and (old != new or len(a.cells) > 1)
 
 
-def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, ExperimentSubjects]:
+class AttemptChanges(NamedTuple):
+    """What differs between two attempts, the values that only one has, and the raw files that cannot be read."""
+
+    changes: list[Quantity]
+    one_sided: list[Quantity]
+    unreadable: Sequence[str]
+
+
+def compare_attempts(a: Side, b: Side, find: FindSubject) -> AttemptChanges:
+    """Compare two sides of one attempt each, whose pods come from no experiment's files."""
+    pairs = pair_cells(a.cells, b.cells)
+    [answers] = _compare_answers(pairs, [""], dict.fromkeys(b.stages, find))
+    rows = _compare_quantities(a, b, pairs, [""])
+    changes = [_explain(row, find, [answers]) for row in rows if row.change == "changed"]
+    one_sided = [row for row in rows if row.change == "missing"]
+    return AttemptChanges([*changes, *answers.rows], one_sided, answers.unreadable)
+
+
+def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, FindSubject]:
     """Return a finder for each stage."""
     cells = [cell for pair in pairs for cell in pair]
     attempts = group_pairs(item for cell in cells for item in cell.attempts.items())
     stages = {*attempts, *(stage for cell in cells for stage, _, _ in cell.points)}
-    return {stage: ExperimentSubjects(experiment, attempts.get(stage, ()), root) for stage in stages}
+    return {stage: ExperimentSubjects(experiment, attempts.get(stage, ()), root).find for stage in stages}
 
 
-def _explain(row: Quantity, subjects: ExperimentSubjects, answers: Sequence[ComparedAnswers]) -> Quantity:
+def _explain(row: Quantity, find: FindSubject, answers: Sequence[ComparedAnswers]) -> Quantity:
     """Return a changed value with its pod. A declared response also gets the reasons for its rejection."""
     stage, pod, _ = row.key
-    owner = subjects.find(pod)
+    owner = find(pod)
     if not row.rule.is_response:
         return replace(row, owner=owner)
     if not pod:
@@ -304,7 +325,7 @@ def _explain(row: Quantity, subjects: ExperimentSubjects, answers: Sequence[Comp
 
 
 def _compare_answers(
-    pairs: Sequence[Pair], labels: Sequence[str], subjects: Mapping[str, ExperimentSubjects]
+    pairs: Sequence[Pair], labels: Sequence[str], subjects: Mapping[str, FindSubject]
 ) -> list[ComparedAnswers]:
     compared = []
     for (left, right), label in zip(pairs, labels, strict=True):
@@ -312,20 +333,18 @@ def _compare_answers(
             first = left.attempts[stage]
             second = right.attempts[stage]
             if first.observation is not None and second.observation is not None:
-                compared.append(_compare_attempts(first, second, label, subjects[stage]))
+                compared.append(_compare_stage(first, second, label, subjects[stage]))
     return compared
 
 
-def _compare_attempts(first: Reading, second: Reading, label: str, subjects: ExperimentSubjects) -> ComparedAnswers:
+def _compare_stage(first: Reading, second: Reading, label: str, find: FindSubject) -> ComparedAnswers:
     old = read_answers(first.raw())
     new = read_answers(second.raw())
     pods = _list_given_pods(first) & _list_given_pods(second)
     reference = (first.is_reference, second.is_reference)
     rows = []
     for difference in compare_answers(old, new, pods):
-        rows.append(
-            Quantity.from_answer(difference, second.stage, subjects.find(difference.request.pod), label, reference)
-        )
+        rows.append(Quantity.from_answer(difference, second.stage, find(difference.request.pod), label, reference))
     unreadable = []
     for attempt, answers in ((first, old), (second, new)):
         unreadable += [f"{attempt.place}/raw/{file}" for file in answers.unreadable]

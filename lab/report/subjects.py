@@ -27,6 +27,8 @@ class Subject:
     noun: str = "pod"
     file: str = ""
     line: int | None = None
+    key: str = ""
+    """Tells it from others with the same name and place, as in the output of helm."""
     manifest: JSON | None = field(default=None, compare=False, repr=False)
     locate: Callable[[KeyPath], int | None] | None = field(default=None, compare=False, repr=False)
 

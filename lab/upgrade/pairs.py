@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lab.core.frozen import frozen
 from lab.core.model import EXIT_OK, Cell, LabError
-from lab.core.version import RELEASE, Version
+from lab.core.version import RELEASE, Version, rank_version
 from lab.kubernetes.releases import KNOWN
 from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
 
@@ -39,7 +39,7 @@ def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
 
     A version is compared with the requested one before it, and the oldest with the newest earlier release.
     """
-    requested = sorted({job.cell.version: job.version for job in jobs}.items(), key=lambda item: _rank(item[0]))
+    requested = sorted({job.cell.version: job.version for job in jobs}.items(), key=lambda item: rank_version(item[0]))
     previous = {later: typed for (_, typed), (later, _) in pairwise(requested)}
     releases = _list_releases(jobs)
     pairs = []
@@ -55,12 +55,6 @@ def plan_pairs(jobs: Sequence[Job]) -> tuple[list[Pair], list[Skipped]]:
         except LabError as error:
             unpaired.append(Skipped(f"{name_experiment(job.folder)} on {version}", str(error), EXIT_OK))
     return pairs, unpaired
-
-
-def _rank(version: str) -> tuple[Version, bool]:
-    """Builds of one version follow its release, and keep the order in which they were typed."""
-    plain = Version.parse(version).plain
-    return Version.parse(plain), version != plain
 
 
 def _list_releases(jobs: Iterable[Job]) -> set[Version]:

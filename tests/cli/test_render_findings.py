@@ -6,12 +6,13 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import Future
+from contextlib import ExitStack
 from pathlib import Path
 
 import psutil
 import pytest
 
-from lab.cli import try_pods
+from lab.cli import try_nodes
 from lab.core.model import Interrupted
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.common import programs
@@ -157,7 +158,7 @@ def test_a_chart_is_rendered_for_the_versions_in_question(calls, monkeypatch):
     assert [answer["class"] for answer in old["answers"] + new["answers"]] == ["Burstable", "BestEffort"]
     assert new["warnings"] == ["the chart renders it like this only for Kubernetes 1.36"]
     calls.unlink()
-    monkeypatch.setattr(try_pods, "_try_on_nodes", lambda *_: 0)
+    monkeypatch.setattr(try_nodes, "try_input", lambda *_: 0)
     run("try . --render --versions v1.35.4,1.37")
     assert sorted(word for word in calls.read_text().split() if "kube" in word) == [
         "--kube-version=1.35.0",
@@ -356,17 +357,26 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     write(chart("app", web=pod(spec=sidecar), db=pod("db")))
     runs = []
 
-    def record(workloads, skipped, flags, nodes):
+    def record(workloads, versions):
         [web] = [workload for workload in workloads if workload.name == "web"]
-        runs.append((flags.versions, len(workloads), web.spec["initContainers"][0].get("restartPolicy")))
+        runs.append((versions, len(workloads), web.spec["initContainers"][0].get("restartPolicy")))
         return 0
 
-    monkeypatch.setattr(try_pods, "_try_on_nodes", record)
+    def plan(workloads, folder, flags, nodes):
+        return record(workloads, flags.versions), None
+
+    def try_input(workloads, walker, flags, nodes):
+        with ExitStack() as folders:
+            return sum(group.plan for group in try_nodes._plan_groups(workloads, flags, nodes, folders))
+
+    monkeypatch.setattr(try_nodes, "try_input", try_input)
+    monkeypatch.setattr(try_nodes, "make_plan", plan)
+    monkeypatch.setattr(try_nodes, "validate", lambda plan, lab: None)
     assert len(run_json("why . --render --versions 1.34,1.35,1.36 --name web")["pods"]) == 2
     assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0
     assert runs == [("1.34", 2, None), ("v1.35.4,1.36", 2, "Always")]
 
     monkeypatch.setattr("lab.tools.tryout.dry_run.read_minor", lambda flags: 34)
-    monkeypatch.setattr(try_pods, "_try_on_cluster", lambda workloads, skipped, flags: record(workloads, (), flags, ()))
+    monkeypatch.setattr("lab.tools.tryout.dry_run.dry_run", lambda workloads, *_: record(workloads, ""))
     run("try . --render --live")
     assert runs[-1] == ("", 2, None)

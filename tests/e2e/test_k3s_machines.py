@@ -21,6 +21,7 @@ from tests.e2e.fake_control_plane import ControlPlane
 from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, build_cloud_image, publish_fake_k3s
 from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
+from tests.tools.tryout.objects.samples import GAUGES
 
 pytestmark = pytest.mark.e2e
 
@@ -84,10 +85,11 @@ def test_an_ssh_host_is_clean_afterwards(run, cache, artifacts, k3s_artifacts, r
 
         config = f"Host vm\n HostName {address.host}\n Port {address.port}\n IdentityFile {address.identity}\n"
         (tmp_path / ".ssh" / "config").write_text(config)
-        (tmp_path / "pod.yaml").write_text(POD)
+        (tmp_path / "pod.yaml").write_text("\n---\n".join([POD, (ROOT / "examples/network.yaml").read_text(), GAUGES]))
         output = run_lab(
             "mac", "try", tmp_path / "pod.yaml", "--host", "vm", "--versions", FIXED, "--artifacts", k3s_artifacts
         )
+        assert "rejects 2 of 6 objects" in output
         assert "Burstable" in output
         assert "cpu.weight" in output
         left = node.host.run(Command(argv=("ls", "/opt/lab", "/etc/rancher", "/var/lib/rancher"), check=False))

@@ -21,7 +21,7 @@ from lab.stages.common.startup import explain_stuck
 from lab.tools.tryout.sizing import size_node
 from lab.tools.why import computing as why
 from lab.tools.why import tree
-from tests.conftest import ROOT
+from tests.conftest import NEWEST, ROOT
 from tests.helpers import reaper
 from tests.helpers.manifests import load_workloads, parse_workloads
 
@@ -162,11 +162,14 @@ def test_an_invalid_pod_does_not_affect_the_others(tmp_path, capsys):
     assert second["answers"][0]["class"] == "Burstable"
 
 
-def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
+def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys, cache, artifacts, monkeypatch):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "pod.yaml").write_text(ONE.format("{}").replace("name: a,", ""))
 
-    assert main(["try", str(tmp_path / "pod.yaml")]) == EXIT_OK
-    assert re.search(r"Rejected: container 1 .*no name", capsys.readouterr().out)
+    assert main(["try", str(tmp_path / "pod.yaml"), "--versions", NEWEST]) == EXIT_OK
+    output = capsys.readouterr()
+    assert "spec.containers[0].name: Required value" in output.out
+    assert "booting" not in output.err
 
 
 def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsys):
@@ -280,8 +283,7 @@ def test_why_matches_every_value_of_the_chart_pods_on_real_nodes(cache, artifact
 
     assert result.returncode == 0, result.stderr
     assert "`lab why`" not in result.stdout, result.stdout
-    assert "1 of 10 pods differs between" in result.stdout, result.stdout
-    assert "9 other pods: the same" in result.stdout, result.stdout
+    assert "1 pod gets another class; 9 pods have the same" in " ".join(result.stdout.split()), result.stdout
 
 
 def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):

@@ -76,4 +76,4 @@ def test_the_commands_of_the_readme_show_the_finding(subcommand, code, monkeypat
 def test_the_readme_tries_files_that_exist():
     files = [command[1] for command in list_readme_commands() if command[0] == "try"]
     assert files
-    assert all((ROOT / file).is_file() for file in files)
+    assert all((ROOT / file).exists() for file in files)

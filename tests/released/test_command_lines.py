@@ -148,6 +148,8 @@ lab run examples/resize --quick --versions 1.37
 lab scan examples/web.yaml --json
 lab try app.yaml --real-images --image-archive app:1=app.tar --versions 1.37
 lab try examples/web.yaml --keep --node-memory 2Gi
+lab try examples --versions v1.35.12,v1.37.1 --strict
+lab try deploy --render --versions 1.36,1.37 --strict --json
 lab why --live cache
 lab why apps -n shop
 """

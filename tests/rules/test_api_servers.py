@@ -512,4 +512,5 @@ def test_the_client_reports_a_dry_run_as_kubectl_does(server):
             first, second = ({dry_run.FILE: json.dumps({"pod": "a", **asdict(response)})} for response in responses)
 
             assert responses[0].stderr
+            assert responses[0].status == responses[1].status
             assert compare_answers(read_answers(first), read_answers(second)) == []

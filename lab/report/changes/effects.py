@@ -42,6 +42,8 @@ class Effect(enum.IntEnum):
 
 _FIELD_ERROR = re.compile(r"(?P<field>[a-z][\w.]*(\[[^]]*\][\w.]*)*): (?P<type>[A-Z][\w ]*(?=:|$))?")
 """How the API server prints a ``field.Error``, and a warning about a field, which has no type."""
+_MENTION = re.compile(r'(?<=unknown field ")[^"]+|^spec\.\S+')
+"""The field in any other message."""
 _STEP = re.compile(r"\[(?P<index>\d+)\]|\[(?P<key>[^]]*)\]|(?P<field>\w+)")
 
 
@@ -128,10 +130,15 @@ def _quote(change: Change, words: str) -> Change:
     """Messages about the same field share a topic. Any other message is a topic of its own."""
     match = _FIELD_ERROR.match(words)
     if match is None:
-        return replace(change, topic=words, words=words)
-    steps = tuple(map(_parse_step, _STEP.finditer(match["field"])))
+        mention = _MENTION.search(words)
+        return replace(change, topic=words, words=words, steps=_parse_path(mention[0]) if mention else ())
+    steps = _parse_path(match["field"])
     topic = f"{format_steps(steps, is_general=True)}: {match['type'] or ''}"
     return replace(change, topic=topic, words=words, steps=steps)
+
+
+def _parse_path(path: str) -> Steps:
+    return tuple(map(_parse_step, _STEP.finditer(path)))
 
 
 def _parse_step(match: re.Match[str]) -> str | int | Member:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import field
 from typing import NamedTuple
 
 from lab.answers.differences import LEARNT_FIELD, OUTCOME
@@ -72,6 +73,8 @@ class Layout:
     is_brief: bool = True
     names_all: bool = False
     """Whether a brief list has every entry, and names every pod that it counts."""
+    headings: Mapping[Effect, str] = field(default_factory=dict)
+    """These replace the usual ones."""
     mark: Callable[[Quantity], str] = lambda quantity: ""
     """Returns a remark for an entry, such as that it comes from the reference."""
     locate_evidence: Callable[[Quantity], str] = lambda quantity: ""
@@ -101,8 +104,9 @@ def lay_out(entries: Sequence[Entry], layout: Layout, remarks: Sequence[str] = (
     """Return the entries under their headings, and a closing paragraph that ends with the ``remarks``."""
     reports = [entry for entry in entries if layout.is_brief and entry.effect is Effect.REPORT]
     listed = entries[: len(entries) - len(reports)]
+    headings = {**HEADINGS, **layout.headings}
     lines = []
-    for heading, group in group_pairs((HEADINGS[entry.effect], entry) for entry in listed).items():
+    for heading, group in group_pairs((headings[entry.effect], entry) for entry in listed).items():
         lines.append(Line(heading, is_heading=True, is_worse=group[0].is_worse))
         lines += _lay_out_briefly(group, layout) if layout.is_brief else _lay_out_fully(group, layout)
     closing = [TIMED_LEGEND] if any(entry.is_timed for entry in listed) else []

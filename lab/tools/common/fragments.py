@@ -98,7 +98,12 @@ def is_patch(workload: Workload) -> bool:
     if is_operation_value:
         return True
     # Nothing refers to the patch files of kubeadm and `kubectl patch`.
-    return _lacks_image(workload) and bool(_PATCH_FILE.search(Path(workload.item.file).as_posix()))
+    return _lacks_image(workload) and is_patch_file(workload.item.file)
+
+
+def is_patch_file(file: str) -> bool:
+    """Return whether a file or its directory is named as patches are."""
+    return _PATCH_FILE.search(Path(file).as_posix()) is not None
 
 
 def _lacks_image(workload: Workload) -> bool:

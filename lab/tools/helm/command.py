@@ -79,10 +79,8 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
     """
     texts: dict[str, dict[Minors, str]] = defaultdict(lambda: defaultdict(str))
     for minors, output in outputs.items():
-        for document in _split_output(output):
-            if document.strip():
-                match = _SOURCE.match(document)
-                texts[match[1] if match else ""][minors] += document
+        for template, document in split_by_template(output):
+            texts[template][minors] += document
     for template, by_minors in texts.items():
         is_uniform = len(set(by_minors.values())) == 1
         variants: dict[str, tuple[Minors, str]] = {}
@@ -94,6 +92,14 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
         is_universal = len(variants) == 1 and len(by_minors) == len(outputs) and not is_partial
         for minors, text in variants.values():
             yield template, RenderedText(text, () if is_universal else minors)
+
+
+def split_by_template(output: str) -> Iterator[tuple[str, str]]:
+    """Yield each document of helm's output, after the path of its template in the chart."""
+    for document in _split_output(output):
+        if document.strip():
+            match = _SOURCE.match(document)
+            yield match[1] if match else "", document
 
 
 def _split_output(output: str) -> list[str]:

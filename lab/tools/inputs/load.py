@@ -17,8 +17,10 @@ def list_version_warnings(minors: Sequence[int]) -> tuple[ScopeWarning, ...]:
     return (ScopeWarning(f"the chart renders it like this only for Kubernetes {versions}"),) if minors else ()
 
 
-def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:
-    """Return a workload for each placement. Raise UsageError if there is none or a part of the input is unreadable."""
+def collect_workloads(
+    walker: Walker, workloads: Iterable[Workload], source: str, *, needs_pods: bool = True
+) -> list[Workload]:
+    """Return a workload for each placement. Raise UsageError if one is needed and lacking, or a part is unreadable."""
     placed: list[Workload] = []
     workloads = list(workloads)
     for workload in workloads:
@@ -37,7 +39,7 @@ def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str
         raise UsageError("\n".join(errors))
     if workloads and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
-    if not placed:
+    if needs_pods and not placed:
         lines = [f"{source}: {NO_PODS}"]
         lines += [line for line, _ in format_groups(walker.unevaluated)]
         if suggestion := suggest_rendering(walker.unevaluated):

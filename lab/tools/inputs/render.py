@@ -47,6 +47,8 @@ class Unit:
     """The rendered objects, by the file that they are attributed to."""
     by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
     """The output of a chart, by the name that helm gives to its template."""
+    documents: dict[helm.Minors, list[tuple[str, str]]] = field(default_factory=dict)
+    """The file and the text of each document of a chart, for each rendering. ``outputs`` merges similar renderings."""
     namespaces: set[str] = field(default_factory=set)
     """The namespaces in the output of a kustomization."""
 
@@ -71,13 +73,18 @@ class Rendering:
         known_charts: Charts,
         namespace: str | None,
         minors: helm.Minors,
+        *,
+        with_crds: bool = False,
     ) -> None:
         self._kustomizations = kustomizations
         self._known_charts = known_charts
         self._namespace = namespace
         files = [os.path.normpath(file) for file in files if file != "-"]
         selected = _select_charts(files, known_charts)
-        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS, known_charts) for chart in selected]
+        flags = [f"--namespace={namespace}"] if namespace else []
+        if with_crds:
+            flags.append("--include-crds")
+        self.units = [_plan_chart(chart, flags, minors or helm.AFFECTED_MINORS, known_charts) for chart in selected]
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
         included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
         overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
@@ -238,10 +245,8 @@ def _select_roots(files: Sequence[str], kustomizations: Kustomizations) -> list[
     return list(dict.fromkeys([*kustomizations.roots, *roots]))
 
 
-def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors, known_charts: Charts) -> Unit:
-    command = ["helm", "template", os.path.abspath(chart)]
-    if namespace:
-        command.append(f"--namespace={namespace}")
+def _plan_chart(chart: str, flags: Sequence[str], minors: helm.Minors, known_charts: Charts) -> Unit:
+    command = ["helm", "template", os.path.abspath(chart), *flags]
     files = known_charts.open(chart).chart
     if may_fetch_schema(files):
         command.append("--skip-schema-validation")
@@ -319,6 +324,9 @@ def _render(units: Sequence[Unit], known_charts: Charts) -> None:
         unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
         for source, texts in unit.by_source.items():
             unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
+        for minors, output in outputs.items():
+            documents = helm.split_by_template(output)
+            unit.documents[minors] = [(_attribute(unit.root, source, known_charts), text) for source, text in documents]
         if errors:
             unit.error = helm.describe_failure(errors, len(by_minors))
         elif not unit.outputs:

@@ -59,6 +59,9 @@ class Walker:
     by default those that the empty block affects.
     """
 
+    renders_crds = False
+    """Whether the output of helm includes the ``crds`` directory of a chart."""
+
     def __init__(
         self,
         paths: Sequence[str] = (),
@@ -85,7 +88,9 @@ class Walker:
         if render:
             from lab.tools.inputs import render as renderer
 
-            self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
+            self.rendering = renderer.Rendering(
+                files, self._kustomizations, self.charts, namespace, minors, with_crds=self.renders_crds
+            )
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.recorder = Recorder(
             subcommand,
@@ -106,7 +111,7 @@ class Walker:
             if not self._is_replaced(path, is_named=named):
                 yield from self._open_file(path, named=named)
         for folder in self._listing.unentered:
-            if not self._is_replaced(folder) and self._has_unread_pods(folder):
+            if not self._is_replaced(folder) and self._has_unread_input(folder):
                 self.recorder.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
             self.recorder.add_kustomization(root)
@@ -196,13 +201,17 @@ class Walker:
     def _find_origin(self, file: str) -> Unit | None:
         return self.rendering.find_origin(file) if self.rendering else None
 
-    def _has_unread_pods(self, folder: str) -> bool:
+    def _has_unread_input(self, folder: str) -> bool:
         for file in find_files(folder, lambda error: None, ANY_SUFFIX):
             if identify_file(file) in self._listing.files or self._is_replaced(file):
                 continue
-            if may_create_pods(file) and not self.exclusions.exclude(file):
+            if self.may_matter(file) and not self.exclusions.exclude(file):
                 return True
         return False
+
+    def may_matter(self, file: str) -> bool:
+        """Return whether a file in a directory that is not entered could change the answer."""
+        return may_create_pods(file)
 
     def skip_text(self, text: str, file: str) -> bool:
         """Record text that is not parsed, if it may create pods. Return whether it is recorded as a template."""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Hashable, Sequence
+from dataclasses import replace
 
 from lab.core.formatting import group_pairs
 from lab.core.model import UsageError
@@ -33,7 +35,23 @@ def group_versions(workloads: Sequence[Workload], versions: str) -> list[tuple[s
         indexes = [index for index, workload in enumerate(workloads) if _is_rendered(workload, int(match[1]))]
         pairs.append((tuple(indexes), version))
     groups = group_pairs(pairs)
-    return [(",".join(names), [workloads[index] for index in indexes]) for indexes, names in groups.items()]
+    return [(",".join(names), _share_numbers(workloads, indexes)) for indexes, names in groups.items()]
+
+
+def _share_numbers(workloads: Sequence[Workload], indexes: Sequence[int]) -> list[Workload]:
+    """Return some workloads. The renderings of one object get the same pod name, so that the versions compare them."""
+    numbers = group_pairs((_identify(workload), workload.number) for workload in workloads)
+    occurrences: Counter[Hashable] = Counter()
+    selected = []
+    for index in indexes:
+        identity = _identify(workloads[index])
+        selected.append(replace(workloads[index], number=numbers[identity][occurrences[identity]]))
+        occurrences[identity] += 1
+    return selected
+
+
+def _identify(workload: Workload) -> Hashable:
+    return workload.item.file, workload.title, workload.namespace
 
 
 def _is_rendered(workload: Workload, minor: int) -> bool:

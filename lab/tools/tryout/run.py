@@ -9,14 +9,12 @@ from lab.results.reading import Reading
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results, run_plan
-from lab.runner.validation import validate
 from lab.terminal import console
 from lab.tools.tryout import adhoc
 
 
 def run_pods(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> tuple[dict[str, list[Reading]], int]:
     """Run the pods on each version, even if a node fails. Return the usable readings by stage, and an exit code."""
-    validate(plan, lab)
     code = run_plan(plan, lab, on_kept)
     readings = read_results(plan, lab, ())
     readings.sort(key=lambda reading: plan.cells.index(reading.cell))

@@ -220,7 +220,7 @@ def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
 
 def test_the_templates_of_one_object_have_distinct_titles():
     twins = [WORKLOADS["used"], replace(WORKLOADS["used"], number=99)]
-    assert len(set(answer._choose_titles(twins).values())) == 2
+    assert len(set(answer.choose_titles(twins).values())) == 2
 
 
 def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_uncertain():

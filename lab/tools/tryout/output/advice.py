@@ -84,8 +84,8 @@ def rank(answers: Sequence[Answer]) -> tuple[Outcome, bool]:
 def describe(title: str, answers: Mapping[str, Answer]) -> str:
     """Return the paragraph about a workload. ``answers`` are by version."""
     # Versions that differ only in how long they were watched share the sentence of the newest.
-    timeless = {version: _describe_answer(_drop_times(answer)) for version, answer in answers.items()}
-    shared = {timeless[version]: _describe_answer(answer) for version, answer in answers.items()}
+    timeless = {version: describe_answer(_drop_times(answer)) for version, answer in answers.items()}
+    shared = {timeless[version]: describe_answer(answer) for version, answer in answers.items()}
     outcomes = {version: shared[text] for version, text in timeless.items()}
     sentences = [f"{title}: {_join_versions(outcomes)}."]
     for answer in answers.values():
@@ -120,7 +120,8 @@ def _join_versions(texts: Mapping[str, str]) -> str:
     return "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items() if text)
 
 
-def _describe_answer(answer: Answer) -> str:
+def describe_answer(answer: Answer) -> str:
+    """Return the outcome of a pod on one version, with its cause."""
     assessment = answer.assessment
     text = describe_outcome(answer.pod, assessment).rstrip(". ")
     if assessment.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):

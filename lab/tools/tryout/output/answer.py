@@ -13,28 +13,34 @@ from lab.runner.plan import Plan
 from lab.runner.run import read_results
 from lab.tools.tryout import adhoc, namespaces
 from lab.tools.tryout.output import cgroups, images, limit
+from lab.tools.tryout.pod_changes import PodChanges
 
 
 def show(
-    workloads: Sequence[Workload], by_stage: Mapping[str, Sequence[Reading]], *, real_images: bool, find_limit: bool
+    workloads: Sequence[Workload],
+    by_stage: Mapping[str, Sequence[Reading]],
+    changes: Sequence[PodChanges],
+    *,
+    real_images: bool,
+    find_limit: bool,
 ) -> int:
-    """Print the answer, and return an exit code."""
+    """Print the pods, after the list of their ``changes`` between the versions. Return an exit code."""
     workloads = namespaces.merge_warnings(adhoc.add_namespace_warnings(workloads))
-    titles = _choose_titles(workloads)
+    titles = choose_titles(workloads)
     if find_limit:
         return limit.show(workloads, titles, by_stage)
     if real_images:
         return images.show(workloads, titles, by_stage)
-    return cgroups.show(workloads, titles, by_stage)
+    return cgroups.show(workloads, titles, by_stage, changes)
 
 
 def show_unfinished_search(workloads: Sequence[Workload], plan: Plan, lab: Lab, *, is_kept: bool) -> None:
     """Print the rounds that a search had finished when it was interrupted or failed."""
     for reading in read_results(plan, lab, ()):
-        limit.show_unfinished(_choose_titles(workloads), reading, is_kept=is_kept)
+        limit.show_unfinished(choose_titles(workloads), reading, is_kept=is_kept)
 
 
-def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
+def choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
     """Return a distinct title by pod name. Workloads with the same kind and name get their location."""
     counts = Counter(workload.title for workload in workloads)
     titles = {}

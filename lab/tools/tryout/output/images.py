@@ -17,10 +17,9 @@ from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.terminal import console
-from lab.tools.tryout.output import advice, all_pods, cells, comparison, conditions, events, logs, quotas, shutdown
+from lab.tools.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
 from lab.tools.tryout.output.advice import Answer
 from lab.tools.tryout.output.cells import Measurement
-from lab.tools.tryout.output.differences import VersionDifferences
 from lab.tools.tryout.output.logs import Log
 from lab.tools.tryout.output.table import Line, format_table
 from lab.tools.tryout.rounds import Round, parse_round
@@ -64,11 +63,10 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     """Print the answer, and return an exit code."""
     runs = readings["watch"]
     rounds = {run.cell.version: parse_round(run.raw()) for run in runs}
-    differences = VersionDifferences.read(runs, titles)
     sections = []
     for workload in workloads:
         title = titles[make_pod_name(workload)]
-        sections.append(_build_section(workload, title, rounds, runs, differences.list_fields(title)))
+        sections.append(_build_section(workload, title, rounds, runs))
     sections.sort(key=lambda section: advice.rank(list(section.answers.values())))
     mark = "*" if conditions.get_watched(runs[0]).is_user_mode else ""
     table = _format_table(sections, mark)
@@ -78,7 +76,6 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     notes = _wrap_lines(_list_notes(sections, rounds))
     log_rows = _share_rows(detailed, taken=len(table) + len(good_news) + len(notes) + 2)
 
-    comparison.show_outcomes({section.title: section.answers for section in sections}, differences)
     _show_lines([Line(""), *table])
     for section in detailed:
         _show_section(section, runs, mark, log_rows)
@@ -132,9 +129,7 @@ def _share_rows(sections: Sequence[Section], taken: int) -> int:
     return max(LEAST_LOG_ROWS, (SCREEN_ROWS - taken) // max(1, log_count))
 
 
-def _build_section(
-    workload: Workload, title: str, rounds: Mapping[str, Round], runs: Sequence[Reading], fields: Sequence[Line]
-) -> Section:
+def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], runs: Sequence[Reading]) -> Section:
     name = make_pod_name(workload)
     expected = read_expectations(workload)
     answers = {version: Answer.from_round(watch, name, expected) for version, watch in rounds.items()}
@@ -150,7 +145,7 @@ def _build_section(
         title=title,
         name=workload.name,
         answers=answers,
-        remarks=_wrap_lines([*lines, *fields], INDENT),
+        remarks=_wrap_lines(lines, INDENT),
         logs=_select_logs(answers, runs),
     )
 

@@ -1,8 +1,8 @@
-"""What `lab try` measured of one pod on each version, and how the versions compare."""
+"""What `lab try` measured of one pod on each version."""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from lab.core.formatting import group_pairs
 from lab.core.frozen import frozen
@@ -18,7 +18,6 @@ from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.kernel import StartFailure, read_failures
 from lab.tools.tryout.output import substitutions
-from lab.tools.tryout.output.comparison import Agreement, compare
 from lab.tools.tryout.output.table import Line
 from lab.tools.why import tree
 from lab.tools.why.computing import explain
@@ -76,24 +75,11 @@ class MeasuredPod:
                 return True
         return False
 
-    def compare_values(self) -> list[Agreement]:
-        """Compare each value that was read on some version."""
+    @property
+    def has_other_values(self) -> bool:
+        """Whether its trees differ, or a value could not be read on every version."""
         trees = list(self.trees.values())
-        rows = [[observed.value(key) for observed in trees] for key in tree.list_keys(trees)]
-        return [compare(row) for row in rows if set(row) != {None}]
-
-    def compare_versions(self) -> Agreement:
-        """Compare its admission and its values. One difference is enough, whatever else is unknown."""
-        comparisons = [compare([_identify_admission(result) for result in self.results.values()])]
-        if self.has_failed_to_start:
-            comparisons.append(Agreement.UNKNOWN)
-        return min(comparisons + self.compare_values())
-
-
-def _identify_admission(result: Result) -> Hashable:
-    if result.failure and result.failure.is_rejection:
-        return Agreement.REJECTED
-    return result.observed.qos if result.observed else result.qos
+        return any(len({observed.value(key) for observed in trees}) > 1 for key in tree.list_keys(trees))
 
 
 def read_pods(

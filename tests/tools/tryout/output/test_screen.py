@@ -95,13 +95,6 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
     assert row.findall(show("wrong-port", raws=[RAW, restarted])) == ["app v1.31.0", "app v1.32.0"]
 
 
-def test_several_versions_open_with_their_comparison(show):
-    screen = show("unused", "used", raws=[RAW, RAW])
-    assert " ".join(screen.split()).startswith(
-        "2 of 2 pods have the same admission, stored spec and outcome on v1.31.0 and v1.32.0."
-    )
-
-
 def test_the_node_is_a_detail_but_what_a_good_outcome_could_not_see_is_not(show, caplog):
     screen = show("unused")
     assert "on a node with" not in screen

@@ -1,0 +1,1 @@
+"""Have the API server of each version judge every object in the input of `lab try`."""

@@ -1,0 +1,152 @@
+"""What the lab sends for an object, and what it creates first so that the object is judged as if it were installed."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from lab.core.model import JSON
+from lab.manifest.numbers import convert_numerals
+from lab.manifest.workloads import get_group, get_mapping, list_mappings
+
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_STORED_METADATA = (
+    "creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "generation", "managedFields",
+    "resourceVersion", "selfLink", "uid",
+)  # fmt: skip
+_JOB_UID_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
+_ASSIGNED = ("clusterIP", "clusterIPs", "healthCheckNodePort")
+
+
+def build_request(written: JSON) -> JSON:
+    """Return the object as kubectl sends it, without what only describes another cluster.
+
+    That is what its API server has added to an export, and the addresses of a Service, which must lie in the ranges of
+    the cluster that judges it. An address that is malformed stays.
+    """
+    obj: JSON = json.loads(json.dumps(convert_numerals(written), default=str))
+    metadata = _get_part(obj, "metadata")
+    _get_part(metadata, "annotations").pop(LAST_APPLIED, None)
+    is_export = bool(metadata.get("uid") or metadata.get("resourceVersion"))
+    if is_export:
+        _remove_stored_fields(obj)
+    if _is_core(obj, "Service"):
+        _remove_addresses(_get_part(obj, "spec"))
+    return obj
+
+
+def _get_part(obj: JSON, key: str) -> JSON:
+    """Return a mapping of an object for editing, or an empty one."""
+    part = obj.get(key)
+    return part if isinstance(part, dict) else {}
+
+
+def _is_core(obj: JSON, kind: str) -> bool:
+    return obj.get("kind") == kind and not get_group(obj)
+
+
+def _remove_stored_fields(obj: JSON) -> None:
+    obj.pop("status", None)
+    spec = _get_part(obj, "spec")
+    for key in _STORED_METADATA:
+        obj["metadata"].pop(key, None)
+    if _is_core(obj, "Pod"):
+        spec.pop("ephemeralContainers", None)
+    elif _is_core(obj, "Service"):
+        spec.pop("healthCheckNodePort", None)
+        for port in _list_ports(spec):
+            port.pop("nodePort", None)
+    elif obj["kind"] == "Job" and get_group(obj) == "batch" and not spec.get("manualSelector"):
+        spec.pop("selector", None)
+        for label in _JOB_UID_LABELS:
+            _get_part(_get_part(_get_part(spec, "template"), "metadata"), "labels").pop(label, None)
+
+
+def _list_ports(spec: JSON) -> list[JSON]:
+    ports = spec.get("ports")
+    return [port for port in ports if isinstance(port, dict)] if isinstance(ports, list) else []
+
+
+def _remove_addresses(spec: JSON) -> None:
+    """The lab's cluster has one range, of IPv4."""
+    if _is_address(spec.get("clusterIP")):
+        del spec["clusterIP"]
+    if isinstance(spec.get("clusterIPs"), list) and all(map(_is_address, spec["clusterIPs"])):
+        del spec["clusterIPs"]
+    if spec.get("ipFamilies") in (["IPv6"], ["IPv4", "IPv6"], ["IPv6", "IPv4"]):
+        del spec["ipFamilies"]
+    if spec.get("ipFamilyPolicy") == "RequireDualStack":
+        spec["ipFamilyPolicy"] = "PreferDualStack"
+
+
+def _is_address(text: Any) -> bool:
+    try:
+        return isinstance(text, str) and str(ipaddress.ip_address(text)) == text
+    except ValueError:
+        return False
+
+
+def remove_assigned(stored: JSON) -> JSON:
+    """Return a stored object without the address and the ports that the API server picks for a Service."""
+    if _is_core(stored, "Service"):
+        spec = _get_part(stored, "spec")
+        for key in _ASSIGNED:
+            spec.pop(key, None)
+        for port in _list_ports(spec):
+            port.pop("nodePort", None)
+    return stored
+
+
+def is_definition(obj: JSON) -> bool:
+    """Return whether an object is a CustomResourceDefinition."""
+    return obj["kind"] == "CustomResourceDefinition" and get_group(obj) == "apiextensions.k8s.io"
+
+
+def get_defined_kind(definition: JSON) -> tuple[str, str]:
+    """Return the group and the kind of its custom resources."""
+    spec = get_mapping(definition, "spec")
+    return str(spec.get("group")), str(get_mapping(spec, "names").get("kind"))
+
+
+def is_prerequisite(obj: JSON) -> bool:
+    """Return whether the API server looks up objects of this kind to admit others. None of them calls an address."""
+    kinds = [("", "Namespace"), ("scheduling.k8s.io", "PriorityClass"), ("node.k8s.io", "RuntimeClass")]
+    return (get_group(obj), obj["kind"]) in kinds or is_definition(obj)
+
+
+def disarm(prerequisite: JSON) -> JSON:
+    """Return what to create for a prerequisite. A definition loses its conversion webhook."""
+    if not is_definition(prerequisite):
+        return prerequisite
+    spec = {key: value for key, value in get_mapping(prerequisite, "spec").items() if key != "conversion"}
+    return {**prerequisite, "spec": spec}
+
+
+def list_stand_ins(obj: JSON) -> Iterator[JSON]:
+    """Yield what admission requires for a Pod. The user's cluster has it, even if the input does not."""
+    if not _is_core(obj, "Pod"):
+        return
+    spec = get_mapping(obj, "spec")
+    account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
+    yield build_object("v1", "ServiceAccount", account)
+    if name := spec.get("priorityClassName"):
+        policy = spec.get("preemptionPolicy")
+        yield build_object(
+            "scheduling.k8s.io/v1", "PriorityClass", name, value=spec.get("priority"), preemptionPolicy=policy
+        )
+    if name := spec.get("runtimeClassName"):
+        overhead = {"podFixed": spec["overhead"]} if spec.get("overhead") else None
+        yield build_object("node.k8s.io/v1", "RuntimeClass", name, handler="runc", overhead=overhead)
+
+
+def build_object(api_version: str, kind: str, name: Any, **fields: Any) -> JSON:
+    """Return an object with a name and these fields."""
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def list_served_versions(definition: JSON) -> list[str]:
+    """Return the API versions of a stored definition's custom resources."""
+    spec = get_mapping(definition, "spec")
+    return [f"{spec['group']}/{version['name']}" for version in list_mappings(spec, "versions") if version["served"]]
