@@ -70,6 +70,8 @@ def try_input(workloads: Sequence[Workload], walker: ObjectWalker, flags: TryFla
             failures = strict.list_failures(judged.verdicts, judged.changes, pods, runs, len(workloads) - len(valid))
             if flags.strict and failures:
                 console.show(f"\n--strict fails: {', '.join(failures)}.", "bold red")
+                if any(part.is_failure for part in judged.verdicts.unjudged):
+                    console.show("Render or correct what was not judged, or pass only the other files and folders.")
                 codes.append(EXIT_FALSIFIED)
         if flags.as_json:
             console.show_json(build_document(judged.verdicts, judged.changes, pods, failures))

@@ -240,9 +240,8 @@ class _Reader:
     def _resolve_alias(self, event: Any) -> Any:
         value, size = self.anchors.get(event.anchor, (None, 0))
         if not size:
-            raise _make_error(
-                f"unknown alias *{event.anchor}: the anchor &{event.anchor} must be complete before it", event
-            )
+            # Its name may be a password that starts with an asterisk.
+            raise _make_error("unknown alias: its anchor must be complete before it, or else quote the text", event)
         self._count += size
         self._repeated += size
         is_large = self._repeated > 100 and self._count > 1000

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import field
+from pathlib import Path
 from typing import Any
 
 from lab.core.frozen import frozen
@@ -28,6 +29,16 @@ from lab.tools.kustomize.kustomizations import NAMES
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")
 _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
+_TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
+_TOP_HEADER = re.compile(r"""^(apiVersion:|[\s{]*"apiVersion")""", re.MULTILINE)
+_ELSEWHERE = {
+    UnevaluatedReason.UNNAMED: "the path is read only if it is an argument",
+    UnevaluatedReason.ARCHIVE: "the archive is not unpacked",
+    UnevaluatedReason.RELEASE: "the chart of a Helm release is not rendered",
+    UnevaluatedReason.REPOSITORY: "the objects of another repository are not read",
+    UnevaluatedReason.OVERRIDES: "the settings of Argo CD or Flux are not applied",
+}
+"""Where more objects may be. Nearly every repository has such parts, so they fail nothing."""
 _CUSTOMIZATIONS = "kustomize.config.k8s.io/"
 
 
@@ -122,11 +133,16 @@ class ObjectWalker(Walker):
         elif folder := self._kustomizations.find_owner(item.file):
             self._skip_customization(item, folder)
         elif _is_patch(item):
-            subject = Subject(name="a patch", noun="object", file=item.file, line=item.first_line)
-            self._unjudged[Unjudged(subject=subject, reason="it is only a part of an object", is_failure=False)] = None
+            self._skip_item(item, "a patch", "it is only a part of an object")
+        elif get_mapping(item.value, "sops"):
+            self._skip_item(item, "an object", "it is encrypted with SOPS")
         elif not self.is_chart_template(item.file):
             self._items.append(item)
         yield from workloads
+
+    def _skip_item(self, item: Item, name: str, reason: str, *, is_failure: bool = False) -> None:
+        subject = Subject(name=name, noun="object", file=item.file, line=item.first_line)
+        self._unjudged[Unjudged(subject=subject, reason=reason, is_failure=is_failure)] = None
 
     def _skip_customization(self, item: Item, folder: str) -> None:
         """Only a build shows what a kustomization makes of its objects, unless it merely lists them."""
@@ -160,11 +176,16 @@ class ObjectWalker(Walker):
         super().add_error(problem, source)
 
     def _skip_objects(self, text: str, file: str, error: str = "") -> None:
-        if _has_header(text) and not self.is_chart_template(file):
-            reason = (
-                "the file cannot be parsed" if error else "the file is a template, or its name does not end in .yaml"
-            )
-            self._unjudged[Unjudged(subject=Subject(name=file, noun="file"), reason=reason, detail=error)] = None
+        """A backup, an example or a values file with nested objects is not applied as it is, and fails nothing."""
+        if not _has_header(text) or self.is_chart_template(file):
+            return
+        is_meant = is_manifest(file) or file.lower().endswith(_TEMPLATE_SUFFIXES)
+        reason = "the file cannot be parsed" if error else "the file is a template"
+        if not is_meant:
+            reason = _ELSEWHERE[UnevaluatedReason.UNNAMED]
+        is_failure = is_meant and _TOP_HEADER.search(text) is not None
+        subject = Subject(name=file, noun="file")
+        self._unjudged[Unjudged(subject=subject, reason=reason, is_failure=is_failure, detail=error)] = None
 
     def list_objects(self) -> list[InputObject]:
         """Return the objects of the selected namespace, in the order of the input."""
@@ -200,10 +221,10 @@ class ObjectWalker(Walker):
         """Values files and the configuration of other tools have no header. Record an object that has half of one."""
         header = [isinstance(item.value.get(key), str) for key in ("apiVersion", "kind")]
         if all(header):
-            return not item.value["apiVersion"].startswith(_CUSTOMIZATIONS)
-        if (any(header) or item.kind) and "metadata" in item.value:
-            subject = Subject(name="an object", noun="object", file=item.file, line=item.first_line)
-            self._unjudged[Unjudged(subject=subject, reason="it lacks its apiVersion or kind")] = None
+            is_kubeconfig = (item.value["apiVersion"], item.value["kind"]) == ("v1", "Config")
+            return not is_kubeconfig and not item.value["apiVersion"].startswith(_CUSTOMIZATIONS)
+        if (any(header) or item.kind) and "name" in get_mapping(item.value, "metadata"):
+            self._skip_item(item, "an object", "it lacks its apiVersion or kind", is_failure=True)
         return False
 
     def list_unjudged(self) -> list[Unjudged]:
@@ -214,7 +235,23 @@ class ObjectWalker(Walker):
                 state = "is not rendered without --render" if entry.is_renderable else "could not be rendered"
                 subject = Subject(name=entry.file, noun=entry.reason.noun)
                 unjudged.append(Unjudged(subject=subject, reason=f"the {subject.noun} {state}", detail=entry.error))
-        return [*unjudged, *self._unjudged]
+            elif entry.reason in _ELSEWHERE:
+                subject = Subject(name=str(entry), noun=entry.reason.noun)
+                unjudged.append(Unjudged(subject=subject, reason=_ELSEWHERE[entry.reason], is_failure=False))
+        for template in self._list_gated_templates():
+            reason = "the template asks for the API versions of a cluster, and rendered nothing without them"
+            unjudged.append(Unjudged(subject=Subject(name=template, noun="template"), reason=reason, is_failure=False))
+        by_name = {part.subject.cite(): part for part in (*unjudged, *self._unjudged)}
+        return list(by_name.values())
+
+    def _list_gated_templates(self) -> Iterator[str]:
+        charts = self.rendering.list_charts() if self.rendering else ()
+        for unit in charts:
+            rendered = {os.path.normpath(file) for documents in unit.documents.values() for file, _ in documents}
+            for path in sorted(Path(unit.root).glob("**/templates/**/*.y*ml")):
+                with suppress(UnreadableText):
+                    if str(path) not in rendered and ".Capabilities.APIVersions" in read_text(str(path)):
+                        yield str(path)
 
 
 def _has_header(text: str) -> bool:

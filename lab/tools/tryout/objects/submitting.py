@@ -99,9 +99,7 @@ def _record(obj: JSON, response: Response) -> JSON:
         return record | {"stdout": json.dumps(stored)}
     if response.status == HTTPStatus.CONFLICT:
         return record
-    # The path of a served kind is missing only if the name of its namespace is invalid.
-    is_judged = response.is_rejection or response.status == HTTPStatus.NOT_FOUND
-    return record | {"exit_status": 1, "result": Result.JUDGED if is_judged else Result.FAILED}
+    return record | {"exit_status": 1, "result": Result.JUDGED if response.is_rejection else Result.FAILED}
 
 
 def _install(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from http import HTTPStatus
 from itertools import pairwise
 
 from lab.answers.differences import Impact, compare_answers
@@ -30,6 +31,7 @@ class Verdict:
 
     obj: InputObject
     result: Result
+    status: int | None
     request: Request
     answer: Answer
 
@@ -107,8 +109,9 @@ class Verdicts:
         new = self.by_version[now]
         common = [key for key in new if key in old]
         changed = [key for key in common if _is_rendered_differently(old[key].obj, new[key].obj)]
-        quantities = []
-        for quantity in _compare(_gather(old), new):
+        worsened = {key: verdict for key in common if (verdict := _keep_new_fields(old[key], new[key]))}
+        quantities = list(_compare(_gather_without_complaints(worsened), worsened))
+        for quantity in _compare(_gather(old), {key: new[key] for key in new if key not in worsened}):
             is_the_charts = (
                 quantity.key[1] in changed and quantity.impact is not Impact.REJECTION and not quantity.words
             )
@@ -130,11 +133,13 @@ class Verdicts:
 
 def _read_records(objects: Sequence[InputObject], text: str) -> dict[str, Verdict]:
     by_key = {obj.key: obj for obj in objects}
-    results = {record["pod"]: Result(record["result"]) for record in map(json.loads, text.splitlines())}
+    records = {record["pod"]: record for record in map(json.loads, text.splitlines())}
     verdicts = {}
     for request, answer in read_answers({dry_run.FILE: text}).by_request.items():
         key = request.pod
-        verdicts[key] = Verdict(obj=by_key[key], result=results[key], request=request, answer=answer)
+        result = Result(records[key]["result"])
+        status = records[key]["status"]
+        verdicts[key] = Verdict(obj=by_key[key], result=result, status=status, request=request, answer=answer)
     assert verdicts.keys() == by_key.keys()
     return verdicts
 
@@ -169,11 +174,31 @@ def _list_complaints(verdicts: ByKey) -> list[Entry]:
     return list_entries(_compare(_gather_without_complaints(verdicts), verdicts))
 
 
+def _list_new_fields(old: Verdict, new: Verdict) -> list[str]:
+    """Return the later reasons that are about another field, if both versions find an object invalid.
+
+    A placeholder such as ``${VERSION}`` in a label would otherwise hide them. Only a new wording is no new reason.
+    """
+    if not old.status == new.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+        return []
+    fields = {reason.partition(": ")[0] for reason in old.reasons}
+    return [reason for reason in new.reasons if reason.partition(": ")[0] not in fields]
+
+
+def _keep_new_fields(old: Verdict, new: Verdict) -> Verdict | None:
+    reasons = _list_new_fields(old, new)
+    return _replace_complaints(new, reasons, []) if reasons else None
+
+
 def _keep_standing(old: Verdict, new: Verdict) -> Verdict:
     """Return the later verdict with only the rejection and the warnings that the earlier one has too."""
-    warnings = [warning for warning in new.warnings if warning in old.warnings]
-    content = {"rejection": new.reasons if old.reasons and new.reasons else None, "warnings": warnings}
-    return replace(new, answer=Answer(content, new.answer.file))
+    reasons = [reason for reason in new.reasons if old.reasons and reason not in _list_new_fields(old, new)]
+    return _replace_complaints(new, reasons, [warning for warning in new.warnings if warning in old.warnings])
+
+
+def _replace_complaints(verdict: Verdict, reasons: Sequence[str], warnings: Sequence[str]) -> Verdict:
+    content = {"rejection": reasons or None, "warnings": warnings}
+    return replace(verdict, answer=Answer(content, verdict.answer.file))
 
 
 def _list_lacking(cell: Cell, own: ByKey, other: ByKey) -> list[tuple[Cell, Subject]]:

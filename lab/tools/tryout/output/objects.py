@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from lab.core.formatting import count, group_pairs
@@ -64,8 +65,12 @@ def _name_unjudged(members: Sequence[Unjudged]) -> str:
     names = [f"{entry.subject.cite()} ({entry.detail})" if entry.detail else entry.subject.cite() for entry in members]
     if console.is_verbose() or len(members) <= MAX_NAMED or any(entry.is_failure for entry in members):
         return ", ".join(names)
-    kinds = group_pairs((str((entry.subject.manifest or {}).get("kind")), entry) for entry in members)
-    return ", ".join(count(len(own), f"{kind} object") for kind, own in kinds.items())
+    nouns = Counter(_choose_noun(entry.subject) for entry in members)
+    return ", ".join(count(total, noun) for noun, total in nouns.items())
+
+
+def _choose_noun(subject: Subject) -> str:
+    return f"{subject.manifest['kind']} object" if subject.manifest else subject.noun
 
 
 def _lay_out(changes: ObjectChanges) -> list[Line]:

@@ -75,6 +75,11 @@ def test_a_custom_resource_without_its_definition_is_not_judged(kubectl):
     assert [record["result"] for record in judge(kubectl, monitor, route)] == ["undefined"] * 2
 
 
+def test_an_object_of_a_namespace_that_cannot_exist_gets_no_verdict(kubectl):
+    settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "${NAMESPACE}"}}
+    assert [record["result"] for record in judge(kubectl, settings)] == ["failed"]
+
+
 def test_no_address_of_the_input_is_called(kubectl):
     with serve(BaseHTTPRequestHandler) as webhook:
         client = {"url": webhook.url}

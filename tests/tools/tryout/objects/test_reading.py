@@ -56,6 +56,33 @@ def test_what_may_have_an_object_and_cannot_be_read_fails_the_gate(read, files, 
     assert read(files) == ([], [(named, True)])
 
 
+@pytest.mark.parametrize(
+    ("files", "named"),
+    [
+        ({"service.yaml.bak": SERVICE}, "service.yaml.bak"),
+        ({".k8s/service.yaml": SERVICE}, ".k8s"),
+        ({"secret.yaml": f"{SERVICE}sops: {{mac: 'ENC[AES256_GCM]'}}\n"}, "an object (secret.yaml:1)"),
+        (
+            {"prod.yaml": "extraObjects:\n- apiVersion: v1\n  kind: ConfigMap\n  data: {{ toYaml .a }}\n{{ end }}"},
+            "prod.yaml",
+        ),
+    ],
+)
+def test_what_is_not_applied_as_it_is_is_named_and_fails_nothing(read, files, named):
+    assert read(files) == ([], [(named, False)])
+
+
+def test_a_kubeconfig_is_no_object(read):
+    assert read({"admin.yaml": "apiVersion: v1\nkind: Config\nclusters: []\n"}) == ([], [])
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
+def test_a_template_that_only_a_cluster_switches_on_is_named(read):
+    gated = f'{{{{ if .Capabilities.APIVersions.Has "v1/Service" }}}}\n{SERVICE}{{{{ end }}}}\n'
+    files = {**CHART, "app/templates/plain.yaml": SERVICE, "app/templates/gated.yaml": gated}
+    assert read(files, render=True, minors=(37,))[1] == [("app/templates/gated.yaml", False)]
+
+
 def test_documentation_and_broken_files_of_other_tools_fail_nothing(read):
     assert read({"README.md": SERVICE, "ci.yaml": "steps: [", "deploy.sh": f"#!/bin/sh\n{SERVICE}"}) == ([], [])
 

@@ -14,6 +14,7 @@ from lab.tools.tryout.strict import list_failures
 from tests.tools.tryout.objects.samples import write_object
 
 REASON = 'spec.size: Invalid value: "3": too large'
+PLACEHOLDER = 'metadata.labels: Invalid value: "${VERSION}"'
 
 
 def respond(stderr="", result="judged", status=201, **spec):
@@ -106,3 +107,18 @@ def test_what_a_chart_changes_between_versions_is_no_change_of_kubernetes(judge)
     ]
     assert "Rendered only for v1.30.0: Gauge old (old.yaml:1). Rendered only for v1.31.0: Gauge new" in text
     assert text.endswith("only their rejections and warnings are compared: Gauge a (a.yaml:1).")
+
+
+@pytest.mark.parametrize(
+    ("later", "entries"),
+    [
+        (f"{PLACEHOLDER}\n* {REASON}", [("rejected", REASON)]),
+        (f"{PLACEHOLDER}, in other words", [("report", None)]),
+    ],
+)
+def test_a_reason_of_both_versions_does_not_hide_one_about_another_field(judge, later, entries):
+    responses = [respond(f'The Gauge "a" is invalid: \n* {text}\n', status=422) for text in (PLACEHOLDER, later)]
+    text, document = judge(a=responses)
+
+    assert [(entry["effect"], entry["changes"][0]["message"]) for entry in document["entries"]] == entries
+    assert REASON not in text.partition("Rejected by both versions")[2]
