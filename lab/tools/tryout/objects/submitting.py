@@ -80,12 +80,21 @@ def _judge(
     def judge(entry: Submission) -> JSON:
         obj = entry.obj
         if path := paths[entry.key]:
-            return _record(obj, kubectl.post(path + DRY_RUN, obj))
+            return _ask(kubectl, path + DRY_RUN, obj)
         text = f'no matches for kind "{obj["kind"]}" in version "{obj["apiVersion"]}"'
         result = Result.JUDGED if is_defined(obj) else Result.UNDEFINED
         return {"result": result, "status": None, "exit_status": 1, "stdout": "", "stderr": f"{text}\n"}
 
     return dict(zip(paths, _map(judge, submissions), strict=True))
+
+
+def _ask(kubectl: Kubectl, path: str, obj: JSON) -> JSON:
+    """An admission plugin may refuse with status 500, as for an empty ``runtimeClassName``. A fault would not recur."""
+    first = _record(obj, kubectl.post(path, obj))
+    if first["status"] != HTTPStatus.INTERNAL_SERVER_ERROR:
+        return first
+    second = _record(obj, kubectl.post(path, obj))
+    return second | {"result": Result.JUDGED} if second == first else second
 
 
 def _record(obj: JSON, response: Response) -> JSON:

@@ -80,6 +80,12 @@ def test_an_object_of_a_namespace_that_cannot_exist_gets_no_verdict(kubectl):
     assert [record["result"] for record in judge(kubectl, settings)] == ["failed"]
 
 
+def test_a_lasting_error_of_an_admission_plugin_is_a_rejection(kubectl):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": POD | {"runtimeClassName": ""}}
+    (record,) = judge(kubectl, pod)
+    assert (record["result"], record["status"], record["exit_status"]) == ("judged", 500, 1)
+
+
 def test_no_address_of_the_input_is_called(kubectl):
     with serve(BaseHTTPRequestHandler) as webhook:
         client = {"url": webhook.url}
