@@ -10,6 +10,7 @@ _GROUPS = ("", "apps", "batch", "extensions")
 """Those of Kubernetes itself. The lab's API server has no custom resources."""
 _SELECTING_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
 _KINDS = (*_SELECTING_KINDS, "ReplicationController", "Job", "CronJob")
+_SHORT_NAMES = ("cj", "deploy", "ds", "rc", "rs", "sts")
 
 
 def select_owner(workload: Workload) -> JSON | None:
@@ -50,3 +51,9 @@ def is_partial(owner: Object) -> bool:
     pod = get_mapping(get_mapping(spec, "template"), "spec")
     containers = list_mappings(pod, "initContainers") + list_mappings(pod, "containers")
     return not all(container.get("image") for container in containers)
+
+
+def is_workload_resource(resource: str) -> bool:
+    """Return whether kubectl takes a word such as ``Job``, ``jobs.batch`` or ``sts`` for a kind of workload."""
+    name, _, _ = resource.lower().partition(".")
+    return name in _SHORT_NAMES or any(name.removesuffix("s") == kind.lower() for kind in _KINDS)

@@ -11,7 +11,7 @@ from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader, UnknownPart
-from lab.experiment.schema import ACTIONS
+from lab.experiment.schema import ACTIONS, to_tuple
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import inside
 from lab.observe.engine import Engine
@@ -33,6 +33,7 @@ from lab.workloads.steps.pod_events import (
     find_step_doubts,
     read_pod_events,
 )
+from lab.workloads.steps.replaced import explain_replaced
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
@@ -211,6 +212,7 @@ def parse(raw: Raw) -> StepResults:
     changes = ChangeReader()
     tracker = EventTracker()
     waits = Waits.from_raw(raw)
+    applied: set[str] = set()
     for number, step in enumerate(plan["steps"], start=1):
         step_files = _select_step_files(raw, number)
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
@@ -219,7 +221,12 @@ def parse(raw: Raw) -> StepResults:
         snapshot = None
         if "kernel.log" in step_files:
             snapshot = _parse_snapshot(files, number, timeline, changes, tracker, waits)
-        steps[str(step["name"])] = _parse_step(step, number, step_files, files, snapshot, waits)
+        result = _parse_step(step, number, step_files, files, snapshot, waits)
+        applied.update(to_tuple(step.get("apply")))
+        # Releases up to 0.11.2 took such a step, and stored the refusal.
+        if result.answer == "refused" and (problem := explain_replaced(step.get("patch", {}).get("object"), applied)):
+            result = replace(result, answer=None, problem=problem)
+        steps[str(step["name"])] = result
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode

@@ -9,6 +9,7 @@ from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.contract import Setup
 from lab.stages.common.real_images import validate_pods
 from lab.workloads.steps.components import list_restarts
+from lab.workloads.steps.replaced import explain_replaced
 from lab.workloads.steps.waits import validate_condition
 
 
@@ -47,6 +48,8 @@ def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> Non
         containers = cases[name].containers
         if action and action.container not in (None, *containers):
             raise UsageError(f"unknown container {action.container!r}; available: {', '.join(containers)}")
+    if step.patch and (problem := explain_replaced(step.patch.object, experiment.pods)):
+        raise UsageError(problem)
     if step.press:
         parse_memory_bytes(step.press.available)
     for condition in (step.after, step.wait, step.until):

@@ -16,7 +16,7 @@ from lab.nodes.host import Completed
 from lab.nodes.own_host import HostOptions, OwnHostProvider
 from lab.stages.common.contract import Setup
 from lab.workloads.steps import stage
-from lab.workloads.steps.answers import MAX_OUTPUT_CHARS
+from lab.workloads.steps.answers import MAX_OUTPUT_CHARS, ActionResult
 from lab.workloads.steps.commands import run_command, send_patch
 from tests.helpers.raw import read_raw
 
@@ -153,3 +153,32 @@ def test_a_command_on_a_users_host_needs_consent(tmp_path):
     with pytest.raises(UsageError, match=r"--allow-node-commands.*\n  rm 'a b'"):
         OwnHostProvider(tmp_path, None, options, print).check_commands_allowed(commands)
     OwnHostProvider(tmp_path, None, replace(options, allow_node_commands=True), print).check_commands_allowed(commands)
+
+
+JOB = """\
+apiVersion: batch/v1
+kind: Job
+metadata: {name: queued}
+spec: {suspend: true, template: {spec: {restartPolicy: Never, containers: [{name: app, image: app}]}}}
+"""
+
+
+@pytest.mark.parametrize("target", ["job/queued", "Job/queued", "jobs.batch/queued"])
+def test_a_patch_of_a_workload_that_the_lab_replaces_is_refused(tmp_path, target):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests/job.yaml").write_text(JOB)
+    steps = [{"name": "start", "apply": "queued"}, {"name": "place", "patch": {"object": target, "body": {}}}]
+    experiment = replace(Experiment.load(tmp_path), step_tables=steps)
+    with pytest.raises(UsageError, match=f"step 'place': the lab creates only a pod in place of {target}: .*--keep"):
+        stage.STAGE.validate(Setup(experiment=experiment, cells=[Cell(distro="upstream", version="v1.37.1")]))
+
+
+@pytest.mark.parametrize(("target", "answer"), [("job/queued", None), ("configmap/queued", "refused")])
+def test_the_stored_refusal_of_such_a_patch_is_no_answer(target, answer):
+    raw = read_raw("tests/data/captures/timeline")
+    plan = json.loads(raw["plan.json"])
+    plan["steps"][0] = {"name": "start", "apply": ["queued"]}
+    plan["steps"][1] = {"name": "place", "patch": {"object": target, "body": {}}}
+    refusal = ActionResult(exit=1, text='Error from server (NotFound): "queued" not found').serialize(Masker([]))
+    results = stage.parse(raw | {"plan.json": json.dumps(plan), "2-answer.json": refusal})
+    assert stage.STAGE.view(results)["steps"]["place"].get("answer") == answer
