@@ -115,9 +115,11 @@ def _show_invalid(workloads: Sequence[Workload], judged: Judged, flags: TryFlags
 def _run(group: _Group, flags: TryFlags, kept: list[str]) -> _Ran:
     try:
         return _Ran(group, *run_pods(group.plan, group.lab, kept.append))
-    except (Interrupted, LabError):
+    except (Interrupted, LabError) as error:
         if flags.find_limit:
             answer.show_unfinished_search(group.workloads, group.plan, group.lab, is_kept=flags.results is not None)
+        elif flags.real_images and isinstance(error, Interrupted):
+            answer.show_unfinished_watch(group.workloads, group.plan, group.lab)
         raise
 
 

@@ -41,6 +41,11 @@ def compute_grace_s() -> float:
     return max(0.0, _grace.end_s - time.monotonic())
 
 
+def extend_grace(seconds: float) -> None:
+    """Let the grace period end so many seconds from now, for a command that has something to finish."""
+    _grace.end_s = time.monotonic() + seconds
+
+
 @contextmanager
 def interrupt_on_signal() -> Iterator[None]:
     """Raise Interrupted on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones."""

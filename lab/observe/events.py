@@ -52,6 +52,8 @@ class ApiEvent:
     failed_probe: Probe | None = None
     could_run: bool = True
     """False if that probe errored, which the kubelet then ignores."""
+    is_definite: bool = False
+    """Whether that probe failed in a way that a slow node cannot cause, such as a 404 or a missing executable."""
     killing_probe: Probe | None = None
     failed_hook: Hook | None = None
     is_combined: bool = False
@@ -95,8 +97,11 @@ def _add_failed_probe(event: ApiEvent) -> ApiEvent:
     could_run = match[2] == "failed"
     if not could_run and messages.CONTAINER_ENDED.search(message):
         return event
+    is_node_fault = any(words in message for words in messages.RUNTIME_FAULTS)
+    is_definite = bool(messages.CLIENT_ERROR.search(message)) if could_run else not is_node_fault
     message = _EXEC_WRAPPER.sub("", message).strip(": \n")
-    return replace(event, failed_probe=Probe(match[1].lower()), could_run=could_run, message=message)
+    probe = Probe(match[1].lower())
+    return replace(event, failed_probe=probe, could_run=could_run, is_definite=is_definite, message=message)
 
 
 def attribute_failures(events: Iterable[ApiEvent], specs: Mapping[str, Object]) -> list[ApiEvent]:

@@ -11,6 +11,8 @@ from lab.rules.statuses import KILLED_AT_START, TIMEOUTS
 COMBINED = "(combined from similar events): "
 PROBE_FAILURE = re.compile(r"(Liveness|Readiness|Startup) probe (failed|errored)")
 PROBE_KILL = re.compile(r" failed (liveness|startup) probe")
+CLIENT_ERROR = re.compile(r"HTTP probe failed with statuscode: (?!408|429)4\d\d")
+"""The server has answered, and not that it is slow or overloaded."""
 CONTAINER_ENDED = re.compile(
     r"CONTAINER_EXITED|cannot exec in a (stopped|deleted)|no running task found|code = NotFound"
 )
@@ -26,7 +28,7 @@ MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")
 STRICT_ERRORS = ('unknown field "', 'duplicate field "')
 """The API server's warnings that are errors under kubectl's strict validation (``sigs.k8s.io/json``)."""
 
-_PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CONTAINER_ENDED, RESIZE_ERROR)]
+_PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CLIENT_ERROR, CONTAINER_ENDED, RESIZE_ERROR)]
 _SYSCTL_WORDS = ("open sysctl ", " file: ", "no such file")
 _TEXTS = [
     re.escape(text) for text in (*_SYSCTL_WORDS, "rpc error: ", COMBINED, REJECTED, KILLED_AT_START, *RUNTIME_FAULTS)

@@ -127,7 +127,7 @@ def build_workload(rng, name):
 
 
 def build_late_deciders(rng):
-    """Return servers about which the kubelet decides late: by a delayed probe, or by each of its rules for storage."""
+    """Return pods that are decided late: by their end, a hook, a probe, or each of the kubelet's rules for storage."""
 
     def write(path, mib):
         return f"dd if=/dev/zero {path} bs=1M count={mib}; {SERVE}"
@@ -153,7 +153,23 @@ def build_late_deciders(rng):
     roomy["resources"]["limits"]["ephemeral-storage"] = "100Mi"
     container_limit = build("container-limit", write("of=/tmp/data", over_mib), limit="5Mi")
     container_limit["spec"]["containers"].append(roomy)
+    late_s = rng.choice([40, 50])
+    one_off = {"restartPolicy": rng.choice(["Never", "OnFailure"])}
+    two_steps = build("two-steps", "sleep 3", fields=one_off)
+    two_steps["spec"]["containers"].append(build_container("second", f"sleep {late_s}"))
+    install = f"sleep {late_s}; cp /bin/busybox /state/part; mv /state/part /state/true; {SERVE}"
+    command = {"exec": {"command": ["/state/true"]}, "periodSeconds": 5, "timeoutSeconds": 5, "failureThreshold": 30}
+
+    def delay_hook(code):
+        return {"postStart": {"exec": {"command": ["sh", "-c", f"sleep {late_s}; exit {code}"]}}}
+
     return [
+        build("one-off-passes", f"sleep {late_s}", fields=one_off),
+        build("one-off-fails", f"sleep {late_s}; exit 1", fields=one_off),
+        two_steps,
+        build("late-hook-passes", SERVE, lifecycle=delay_hook(0)),
+        build("late-hook-fails", SERVE, lifecycle=delay_hook(1)),
+        build("late-command", install, **{rng.choice(["startupProbe", "readinessProbe"]): command}),
         build("late-pass", SERVE, livenessProbe=OPEN | delay),
         build("late-kill", SERVE, livenessProbe=CLOSED | delay),
         build("broken-probe", SERVE, startupProbe={"httpGet": {"port": "absent"}, "periodSeconds": 2}),

@@ -72,6 +72,6 @@ def test_a_wrong_probe_and_an_ignored_sigterm_are_named_on_an_idle_machine(try_p
     code, output = try_pods(*pods)
 
     assert code == 1
-    assert "Pod web: ready." in output
+    assert re.search(r"Pod web: ready for the \d+ s watched\.", output)
     assert "Pod wrong: container app was killed after its liveness probe failed" in output
-    assert "Pod deaf: ready. When deleted, container app did not exit within" in output
+    assert re.search(r"Pod deaf: ready for the \d+ s watched\. When deleted, container app did not exit within", output)

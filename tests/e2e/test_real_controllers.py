@@ -127,7 +127,8 @@ def is_good(name, objects, cluster):
             return False
     kind = WORKLOADS[name]["kind"]
     if kind == "Pod":
-        return pods[0]["status"]["phase"] == "Succeeded" or has_condition(pods[0], "Ready")
+        is_server = pods[0]["spec"]["restartPolicy"] == "Always"
+        return has_condition(pods[0], "Ready") if is_server else pods[0]["status"]["phase"] == "Succeeded"
     if kind in ("Job", "CronJob"):
         (job,) = [obj for obj in objects if obj["kind"] == "Job" and obj["metadata"]["name"] == name]
         return has_condition(job, "Complete")

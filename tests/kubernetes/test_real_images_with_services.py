@@ -107,7 +107,7 @@ def test_every_pod_works_as_on_an_ordinary_node(cluster):
     assert cluster.kubectl("logs", "web-2", "-c", "wait").endswith("rows\n")
     assert cluster.kubectl("logs", "orphans-3") == "processes=2 first=pause\n"
     for text in (
-        "StatefulSet db: ready.",
+        "StatefulSet db: ready for the",
         "Pod orphans: completed.",
         "Pod own-users: completed.",
     ):

@@ -45,6 +45,11 @@ class Growth:
     final_mib: float | None = None
     """Where it will end, if it only fills shared memory of a fixed size."""
 
+    def extrapolate(self, seconds: float) -> float:
+        """Return where it will be after so many more seconds at the same rate."""
+        level_mib = self.to_mib + seconds * (self.to_mib - self.from_mib) / self.seconds
+        return level_mib if self.final_mib is None else min(level_mib, self.final_mib)
+
     def describe(self) -> str:
         """Return a text such as ``62 to 95 MiB in the last 10 s``."""
         text = f"{format_size(self.from_mib, '')} to {format_size(self.to_mib)} in the last {self.seconds:.0f} s"

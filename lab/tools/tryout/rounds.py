@@ -19,7 +19,7 @@ from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
-from lab.tools.tryout.traffic import Traffic, is_idle, parse_ports, parse_traffic
+from lab.tools.tryout.traffic import Ports, Traffic, is_idle, parse_ports, parse_traffic
 from lab.workloads.watch.observation import Usage, WatchedPod
 from lab.workloads.watch.parser import parse
 
@@ -118,6 +118,16 @@ class Round:
                 rising[name] = growth
         return rising
 
+    def find_exhausting(self, pod: str, within_s: float) -> Growth | None:
+        """Return a rise of memory that would reach the limit of a container, or of its pod, within a time."""
+        watched = self.pods[pod]
+        rising = self.find_growth(pod)
+        limited = [(growth, watched.containers[name].usage.limit_mib) for name, growth in rising.items()]
+        samples = self.list_samples(pod, POD_LEVEL)
+        if rising and len(samples) >= memory.LEAST_SAMPLES and (growth := memory.find_growth(samples)):
+            limited.append((growth, watched.usage.limit_mib))
+        return next((growth for growth, limit in limited if limit and growth.extrapolate(within_s) >= limit), None)
+
     def find_thrashing(self, pod: str, container: str) -> Thrashing | None:
         """Return what a lack of memory has cost a container: in the second half of its run, if it still runs."""
         samples = self.list_running(pod).get(container)
@@ -172,6 +182,20 @@ def sample_memory(ctx: StageContext) -> Iterator[None]:
     ctx.save(SAMPLES_FILE, result.stdout)
 
 
+class SampleReader:
+    """Reads the samples while :func:`sample_memory` still takes them. Each of them leaves the node only once."""
+
+    def __init__(self) -> None:
+        self._text = ""
+
+    def read(self, ctx: StageContext) -> str:
+        """Return the content of :data:`SAMPLES_FILE` as if the sampling ended now."""
+        argv = ("tail", f"--bytes=+{len(self._text) + 1}", _OUTPUT)
+        new = ctx.host.run(Command(argv=argv, repeatable=True)).stdout
+        self._text += new[: new.rfind("\n") + 1]
+        return self._text + json.dumps({"kind": "end"})
+
+
 def _choose_interval(duration_s: float) -> float:
     """Sample once per second, but more often in a short watch and less often in a long one."""
     if duration_s < 4 * memory.LEAST_SAMPLES:
@@ -217,7 +241,8 @@ def parse_round(raw: Raw) -> Round:
     uids = {pod.name: pod.uid for pod in stored if pod.is_measured}
     pods = {}
     for name, pod in watched.runs[0].items():
-        seen = replace(pod, admission=admissions.get(name), ports=ports.get(uids.get(name, ""), ()))
+        own = ports.get(uids.get(name, ""), Ports())
+        seen = replace(pod, admission=admissions.get(name), ports=own.all, loopback_ports=own.loopback)
         pods[name] = replace(_blame_wrong_ports(seen), storage_due_s=storage.find_due_s(pod, raw))
     return Round(
         pods=pods,

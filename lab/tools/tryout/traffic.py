@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from lab.core.frozen import frozen
 from lab.manifest.workloads import Object, list_mappings
@@ -49,13 +50,23 @@ def parse_traffic(text: str) -> dict[tuple[str, str], Traffic]:
     return traffic
 
 
-def parse_ports(text: str) -> dict[str, list[int]]:
-    """Return the TCP ports on which each pod was ever seen to listen, by its UID."""
+class Ports(NamedTuple):
+    """The TCP ports on which a pod was ever seen to listen, and those that were only on a ``loopback`` address."""
+
+    all: Sequence[int] = ()
+    loopback: Sequence[int] = ()
+
+
+def parse_ports(text: str) -> dict[str, Ports]:
+    """Return the ports of each pod, by its UID. Releases up to 0.11.2 did not record their addresses."""
     ports: dict[str, set[int]] = {}
+    reachable: dict[str, set[int]] = {}
     for record in parse_records(text, "pod-memory"):
         if record["kind"] in ("ports", "traffic"):
-            ports.setdefault(record["uid"], set()).update(record["ports"])
-    return {uid: sorted(numbers) for uid, numbers in ports.items()}
+            own = set(record["ports"])
+            ports.setdefault(record["uid"], set()).update(own)
+            reachable.setdefault(record["uid"], set()).update(own.difference(record.get("loopback", ())))
+    return {uid: Ports(sorted(own), sorted(own - reachable[uid])) for uid, own in ports.items()}
 
 
 def is_idle(traffic: Traffic, spec: Object, *, life_s: float, start_s: float) -> bool:

@@ -25,11 +25,17 @@ def find_starved_containers(
     for container in pod.containers:
         own = [event for event in events if event.uid == pod.uid and event.container == container.name]
         kills = _list_kill_times(own, container.status, now_s)
-        if not kills and not _is_late(pod, container.status):
+        if has_definite_failure(own) or not (kills or _is_late(pod, container.status)):
             continue
         if starvation := _find_before(pod, own, waits, kills[-1] if kills else now_s):
             starved[container.name] = starvation
     return starved
+
+
+def has_definite_failure(events: Sequence[Event]) -> bool:
+    """Return whether the last failure of a container's probes is one that a starved node cannot cause."""
+    failures = [event for event in events if event.kind in (Kind.PROBE_FAILED, Kind.PROBE_ERROR)]
+    return bool(failures) and failures[-1].is_definite
 
 
 def was_killed_by_probe(events: Sequence[Event]) -> bool:

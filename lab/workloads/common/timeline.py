@@ -98,6 +98,8 @@ class Event:
     message: str = ""
     exit_code: int | None = None
     probe: Probe | None = None
+    is_definite: bool = False
+    """Whether a slow node cannot have caused this failure of the probe."""
     hook: Hook | None = None
     limit: Limit | None = None
     """None if the kernel has not logged the kill."""
@@ -507,7 +509,7 @@ def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[Candidate
     for failure in list_probe_failures(items):
         # It is a new event if the probe has failed again since an earlier period.
         kind = Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR
-        event = replace(_convert_series(failure, kind), probe=failure.failed_probe)
+        event = replace(_convert_series(failure, kind), probe=failure.failed_probe, is_definite=failure.is_definite)
         yield (failure.failed_probe, failure.count), event
     for item in items:
         yield from _read_api_event(item)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol
 
-from lab.core.model import JSON, CommandError, UsageError
+from lab.core.model import JSON, CommandError, Interrupted, UsageError
 from lab.experiment import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.status import Status, read_status
@@ -32,8 +33,16 @@ START = (
 STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT_FILE}")
 ShouldStop = Callable[[Mapping[str, Status]], bool]
 """Decides from the status of each pod whether to end a window early."""
-Extend = Callable[[StageContext, Sequence[str], History, bool], None]
-"""Continues to watch the named pods after the duration. The flag says that no other pods follow them."""
+NOT_REACHED = "the watch was interrupted before its turn"
+
+
+class Extend(Protocol):
+    """Continues a watch after its duration. After an ``interruption``, the watch only saves what it has seen."""
+
+    interruption: Interrupted | None
+
+    def __call__(self, ctx: StageContext, names: Sequence[str], history: History, is_last: bool) -> None:
+        """Go on watching the named pods. ``is_last`` says that no other pods follow them."""
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
@@ -126,9 +135,10 @@ def run_window(
         failures = _create_pods(ctx, names, history, extend)
     created = [name for name in names if name not in failures]
     with ctx.load.record() as snapshots:
-        _wait(ctx, created, history, should_stop)
-        if extend:
-            extend(ctx, created, history, True)
+        if not _is_interrupted(extend):
+            _wait(ctx, created, history, should_stop)
+            if extend:
+                extend(ctx, created, history, True)
     pods = json.dumps(ctx.kubectl.get("pods", "-A"), indent=1) + "\n"
     output = ctx.host.run(Command(argv=STOP, timeout_s=150)).stdout
     events = read_pod_events(ctx)
@@ -162,6 +172,9 @@ def _create_pods(ctx: StageContext, names: Sequence[str], history: History, exte
             groups.append(group)
     failures: dict[str, str] = {}
     for group in groups:
+        if _is_interrupted(extend):
+            failures |= dict.fromkeys(group, NOT_REACHED)
+            continue
         failures |= ctx.submit_pods(group)
         if group is not groups[-1]:
             created = [name for name in group if name not in failures]
@@ -170,6 +183,10 @@ def _create_pods(ctx: StageContext, names: Sequence[str], history: History, exte
             if extend:
                 extend(ctx, created, history, False)
     return failures
+
+
+def _is_interrupted(extend: Extend | None) -> bool:
+    return extend is not None and extend.interruption is not None
 
 
 def _are_ready(statuses: Mapping[str, Status]) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from lab.core.frozen import frozen
 from lab.manifest.numbers import read_integer
-from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in
+from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in, list_mappings
 from lab.workloads.watch.helm_hooks import find_install_hook
 
 DEFAULT_BACKOFF_LIMIT = 6
@@ -44,6 +44,8 @@ class Expectations:
 
     is_job: bool = False
     is_hook: bool = False
+    is_one_off: bool = False
+    """Whether the kubelet does not restart its containers after they have succeeded."""
     deadline_s: int | None = None
     """Within which a Job has to complete, or a Deployment's pod to become ready."""
     turns: int = 1
@@ -60,15 +62,21 @@ class Expectations:
     @property
     def must_complete(self) -> bool:
         """Whether a pod that only runs is not enough."""
-        return self.is_job or self.is_hook
+        return self.is_job or self.is_hook or self.is_one_off
 
 
 def read_expectations(workload: Workload) -> Expectations:
     """Read the fields around a pod template. A malformed number is named as not applied."""
-    expected = _read_fields(workload)
+    expected = replace(_read_fields(workload), is_one_off=_is_one_off(workload.spec))
     if workload.parallel_pods < 2:
         return expected
     return replace(expected, pods=workload.parallel_pods, peers=_find_peers(workload))
+
+
+def _is_one_off(spec: Object) -> bool:
+    containers = list_mappings(spec, "containers")
+    policies = [container.get("restartPolicy") or spec.get("restartPolicy") for container in containers]
+    return all(policy in ("Never", "OnFailure") for policy in policies)
 
 
 def _find_peers(workload: Workload) -> Peers:

@@ -10,7 +10,7 @@ from lab.core.frozen import frozen
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object, list_mappings
-from lab.observe.events import Probe
+from lab.observe.events import Hook, Probe
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation
 from lab.rules.defaults import read_pod
@@ -108,9 +108,14 @@ class WatchedContainer(ContainerRecord):
         return self.status.describe_state() if self.status else ""
 
     @property
+    def has_failed_hook(self) -> bool:
+        """Whether its postStart hook has failed. The kubelet then kills it, and only afterwards updates its status."""
+        return any(event.hook is Hook.POST_START for event in self.events)
+
+    @property
     def has_failed(self) -> bool:
         """Whether it was killed, failed or restarted. A sidecar is killed whenever its pod completes."""
-        is_killed = self.find(Kind.OOM_KILL, Kind.PROBE_KILL)
+        is_killed = self.find(Kind.OOM_KILL, Kind.PROBE_KILL) or self.has_failed_hook
         has_error_code = self.exit_code and self.kind != SIDECAR
         return bool(is_killed or self.restarts or has_error_code)
 
@@ -166,6 +171,8 @@ class WatchedPod:
     """When the watch ended. Like the other points in time, it is a Unix time on the node's clock."""
     is_problem_own: bool = False
     """Whether Kubernetes has given a reason for its ``problem`` that is not a fault of the node."""
+    is_final: bool = False
+    """Whether it has ended, or Kubernetes has said why it cannot create a container, which the lab never changes."""
     ignored_sub_paths: Sequence[str] = ()
     """The image volumes whose ``subPath`` the node's runtime ignores."""
     admission: Admission | None = None
@@ -176,6 +183,8 @@ class WatchedPod:
     """When the kubelet should check its disk usage, if it has not yet. Only `lab try` reads that."""
     ports: Sequence[int] = ()
     """The TCP ports on which it was ever seen to listen. Only `lab try` samples them."""
+    loopback_ports: Sequence[int] = ()
+    """Those of them that were open only on a loopback address."""
 
     def get_container_spec(self, name: str) -> Object:
         """Return the spec of one of its containers or init containers."""
@@ -184,12 +193,21 @@ class WatchedPod:
 
     def list_closed_ports(self, name: str) -> list[int]:
         """Return the ports of a container's failed probes on which the pod never listened, if it did on others."""
+        return [port for port in self._list_failed_ports(name) if self.ports and port not in self.ports]
+
+    def list_unreachable_ports(self, name: str) -> list[int]:
+        """Return the ports of a container's failed probes that are open only on a loopback address."""
+        return [port for port in self._list_failed_ports(name) if port in self.loopback_ports]
+
+    def _list_failed_ports(self, name: str) -> list[int]:
         failed = {event.probe for event in self.containers[name].events if event.kind is Kind.PROBE_FAILED}
         probed = {find_port(self.get_container_spec(name), probe) for probe in failed if probe}
-        return sorted(port for port in probed if port and self.ports and port not in self.ports)
+        return sorted(filter(None, probed))
 
     def has_wrong_port(self, name: str) -> bool:
         """Return whether a container listened, but not where it is probed. A starved node does not cause that."""
+        if self.list_unreachable_ports(name):
+            return True
         probed = {find_port(self.get_container_spec(name), probe) for probe in Probe}
         has_listened = len(self.containers) == 1 or not probed.isdisjoint(self.ports)
         # A program may open a port that its container declares long after its other ones.

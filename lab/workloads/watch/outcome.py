@@ -14,10 +14,11 @@ from dataclasses import replace
 
 from lab.core.frozen import frozen
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
-from lab.observe.events import Hook, Probe
+from lab.observe.events import Probe
 from lab.observe.starvation import Bottleneck, Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.statuses import REMOVED, START_ERROR
+from lab.workloads.common.starved_containers import has_definite_failure
 from lab.workloads.common.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations, Peers
 from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
@@ -155,6 +156,8 @@ class Assessment:
     indications: tuple[Indication, ...] = ()
     reservations: tuple[Indication, ...] = ()
     expectations: Expectations = BARE_POD
+    ready_s: float | None = None
+    """For how long a ready pod was seen to be ready."""
 
     @property
     def is_good(self) -> bool:
@@ -239,17 +242,14 @@ def _find_outcome(pod: WatchedPod, expected: Expectations) -> Assessment:
 
 
 def _iter_broken_probes(pod: WatchedPod, expected: Expectations) -> Iterator[Indication]:
-    """The kubelet discards the result of a probe that cannot run, so the container waits for it forever."""
+    """The kubelet discards the result of a probe that cannot run, so the container keeps waiting for one."""
     for name, container in pod.containers.items():
         probe = Probe.STARTUP if _find_startup_allowance(pod, name, expected) else Probe.READINESS
-        schedule = read_schedule(pod.get_container_spec(name), probe)
         is_waiting = container.is_running and not container.ready
-        if not (schedule and is_waiting) or (expected.must_complete and probe is Probe.READINESS):
+        if not is_waiting or (expected.must_complete and probe is Probe.READINESS):
             continue
         results = [event for event in container.events if event.probe is probe]
-        has_only_errors = all(event.kind is Kind.PROBE_ERROR for event in results)
-        may_be_starved = schedule.is_command and container.was_starved
-        if has_only_errors and sum(event.count for event in results) > 1 and not may_be_starved:
+        if results and all(event.kind is Kind.PROBE_ERROR and event.is_definite for event in results):
             yield Indication(Cause.BROKEN_PROBE, name, probe=probe)
 
 
@@ -323,7 +323,7 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
     probe_kill = container.find(Kind.PROBE_KILL)
     if probe_kill and not container.was_starved:
         kills.append(Indication(Cause.PROBE_KILL, name, probe=probe_kill.probe))
-    if any(event.hook is Hook.POST_START for event in container.events):
+    if container.has_failed_hook:
         kills.append(Indication(Cause.HOOK_KILL, name))
     if kills:
         yield from kills
@@ -344,7 +344,7 @@ def list_error_codes(container: WatchedContainer) -> list[int]:
 
 
 def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Indication]) -> Iterator[Indication]:
-    if expected.must_complete:
+    if expected.is_job:
         yield from _iter_job_reaction(pod, expected)
     elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
         yield Indication(Cause.AFTER_RETRY)
@@ -365,8 +365,7 @@ def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
 
 def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Indication]:
     """See ``pastBackoffLimitOnFailure`` and ``exceedsBackoffLimit`` in pkg/controller/job/job_controller.go."""
-    overrun = _check_deadline(pod, expected) if expected.is_job else None
-    if overrun:
+    if overrun := _check_deadline(pod, expected):
         if overrun.outcome is Outcome.FAILED:
             yield from overrun.indications
         return
@@ -399,7 +398,8 @@ def _check_signals(pod: WatchedPod) -> Assessment | None:
     names = [name for name, container in pod.containers.items() if container.was_signalled]
     if not names or _has_completed(pod):
         return None
-    if pod.starvation and not any(map(pod.has_wrong_port, names)):
+    is_own = any(pod.has_wrong_port(name) or has_definite_failure(pod.containers[name].events) for name in names)
+    if pod.starvation and not is_own:
         return _cannot_tell(Indication(Cause.STARVED, names[0], starvation=pod.starvation))
     return Assessment(Outcome.FAILED, tuple(Indication(Cause.BEING_KILLED, name) for name in names))
 
@@ -540,10 +540,16 @@ def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
         unfinished = Indication(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
         return Assessment(Outcome.UNKNOWN, (unfinished, *_list_threats(pod)))
     if running and pod.status and pod.status.is_ready:
-        return Assessment(Outcome.READY, reservations=tuple(_list_reservations(pod, expected)))
+        reservations = tuple(_list_reservations(pod, expected))
+        return Assessment(Outcome.READY, reservations=reservations, ready_s=pod.end_s - _find_last_ready_s(pod))
     if running and pod.spec.get("readinessGates"):
         return _cannot_tell(Indication(Cause.READINESS_GATE))
     return Assessment()
+
+
+def _find_last_ready_s(pod: WatchedPod) -> float:
+    times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
+    return max(times, default=pod.end_s)
 
 
 def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indication]:
@@ -554,8 +560,7 @@ def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indi
     indications += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
     if pod.storage_due_s and pod.started_s:
         indications.append(Indication(Cause.STORAGE_UNCHECKED, needed_s=pod.storage_due_s - pod.started_s))
-    ready_times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
-    available_s = max(ready_times, default=pod.end_s) + expected.min_ready_s
+    available_s = _find_last_ready_s(pod) + expected.min_ready_s
     if expected.min_ready_s and available_s > pod.end_s:
         indications.append(Indication(Cause.NOT_YET_AVAILABLE, needed_s=available_s - (pod.started_s or pod.end_s)))
     if pod.spec.get("activeDeadlineSeconds"):

@@ -21,11 +21,11 @@ from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
-from lab.stages.common.startup import IMAGE_FAULTS, describe_hook, explain_stuck, find_running_hook
+from lab.stages.common.startup import IMAGE_FAULTS, StuckCause, describe_hook, explain_stuck, find_running_hook
 from lab.workloads.common.container_logs import ContainerLog
 from lab.workloads.common.containers import Run, count_restarts, find_timing_starvation, select_events
 from lab.workloads.common.jvm_kills import explain_jvm_kills
-from lab.workloads.common.starved_containers import find_starved_containers
+from lab.workloads.common.starved_containers import find_starved_containers, has_definite_failure
 from lab.workloads.common.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.workloads.watch import shutdown
 from lab.workloads.watch.history import History
@@ -76,22 +76,27 @@ def parse(raw: Raw) -> Watched:
     )
 
 
-def preview(
-    node_texts: Raw, pods: Sequence[JSON], events: str, history: History, now_s: float
-) -> dict[str, WatchedPod]:
-    """Read pods while their watch still runs, as if it ended now. They lack logs, counters and load samples."""
+def build_preview(pods: Sequence[JSON], events: str, history: History, now_s: float, duration_s: float) -> Raw:
+    """Return the raw output of a watch that still runs, as if it ended now. It lacks logs and counters."""
     start_s = min((parse_time(pod["metadata"]["creationTimestamp"]) or now_s for pod in pods), default=now_s)
     records = [{"kind": "start", "program": "pod-watch", "version": 1, "t": start_s}, {"kind": "end", "t": now_s}]
-    raw = {
-        **node_texts,
+    names = [pod["metadata"]["name"] for pod in pods]
+    plan = {
+        "windows": [{"repetition": 1, "pods": names}],
+        "containers": dict.fromkeys(names, ()),
+        "neighbour": None,
+        "duration_s": duration_s,
+        "engine": "",
+    }
+    snapshots = [{"wall": start_s}, {"wall": now_s}]
+    return {
+        "plan.json": json.dumps(plan),
         "pods-1.json": json.dumps({"items": pods}, indent=1),
         "events-1.json": events,
         "history-1.json": history.format(),
-        "controller-1.json": json.dumps({"not_created": {}, "snapshots": []}),
+        "controller-1.json": json.dumps({"not_created": {}, "snapshots": snapshots}),
         "watch-1.jsonl": "\n".join(map(json.dumps, records)),
     }
-    window = _Window(raw, 1, None, Waits())
-    return {name: window.read_pod(name, has_services=False) for name in window.pods}
 
 
 class _Window:
@@ -168,6 +173,7 @@ class _Window:
             created_s=find_creation_s(pod, self._script_start_s),
             end_s=self.end_s,
             is_problem_own=bool(problem) and self._is_problem_own(pod),
+            is_final=pod.status.is_finished or self._is_blocked(pod),
             ignored_sub_paths=self._engine.list_ignored_sub_paths(pod.spec),
         )
         if not watched.has_trouble:
@@ -198,6 +204,12 @@ class _Window:
     def _is_problem_own(self, pod: ListedPod) -> bool:
         stuck = explain_stuck(pod.item, self._api_events)
         return stuck is not None and not stuck.is_node_fault
+
+    def _is_blocked(self, pod: ListedPod) -> bool:
+        stuck = explain_stuck(pod.item, self._api_events)
+        if stuck is None or stuck.is_timeout or stuck.cause is StuckCause.HOOK:
+            return False
+        return not (stuck.container and pod.status.containers[stuck.container].id)
 
     def _select_warnings(self, pod: ListedPod) -> list[ApiEvent]:
         return [event for event in self._warnings if event.uid == pod.uid]
@@ -309,9 +321,10 @@ class _Window:
         probes = []
         for item in find_open_probes(container.spec, events, life):
             is_failing = item.state in (ProbeState.FAILING, ProbeState.UNCLEAR)
-            starvation = (
-                self._waits.find(item.since_s - PROBE_KILL_S, item.since_s + 1, pod.uid) if is_failing else None
-            )
+            is_definite = has_definite_failure([event for event in events if event.probe is item.probe])
+            starvation = None
+            if is_failing and not is_definite:
+                starvation = self._waits.find(item.since_s - PROBE_KILL_S, item.since_s + 1, pod.uid)
             probes.append(replace(item, starvation=starvation))
         return probes
 

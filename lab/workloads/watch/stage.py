@@ -9,7 +9,7 @@ from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
-from lab.observe.events import Hook, Probe
+from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
@@ -25,6 +25,7 @@ from lab.workloads.watch.wording import describe_outcome, format_memory
 
 WINDOW_OVERHEAD_S = 10.0
 ONLY_OWN_NAMES = "only the Services of the input resolve, and a headless one only once its pod is ready"
+ONLY_LOOPBACK = "which is open on 127.0.0.1 or ::1 only, while the kubelet connects to the pod's IP address"
 SLOW_START = "if it is only slow to start, add a startupProbe"
 _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
@@ -60,10 +61,6 @@ def estimate(experiment: Experiment, options: Options) -> float:
     return float(repetition_s * params(options)["repetitions"])
 
 
-def _has_failed_post_start(container: WatchedContainer) -> bool:
-    return any(event.hook is Hook.POST_START for event in container.events)
-
-
 def list_exit_causes(container: WatchedContainer) -> list[str]:
     """Return why each instance of a container ended, as far as the timeline has them."""
     causes = []
@@ -79,7 +76,7 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
             probes = {f"{event.probe} probe" for event in probe_kills}
             cause = " or ".join(sorted(probes))
             causes.append(f"{cause} on {container.starvation.describe_node()}" if container.starvation else cause)
-        elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
+        elif Kind.SIGNALLED in kinds and container.has_failed_hook:
             causes.append("postStart hook")
         else:
             causes.append("unknown" if end.exit_code is None else f"code {end.exit_code}")
@@ -101,7 +98,9 @@ def list_remarks(pod: WatchedPod) -> list[str]:
                 remarks.append(f"{name}{place}: {event.message}")
         if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
-        if closed := pod.list_closed_ports(name):
+        if unreachable := pod.list_unreachable_ports(name):
+            remarks += [f"{name} is probed on port {port}, {ONLY_LOOPBACK}" for port in unreachable]
+        elif closed := pod.list_closed_ports(name):
             listening = ", ".join(map(str, pod.ports))
             remarks += [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
         elif _was_killed_while_starting(pod, container) and not container.was_starved:

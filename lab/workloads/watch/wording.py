@@ -8,13 +8,13 @@ from typing import assert_never
 from lab.core.formatting import count
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.workloads.common.timeline import Kind, Limit
+from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import FAULTS, Assessment, Cause, Indication, Outcome, decide, list_error_codes
 
 _COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
 """Their sentences have the number of pods."""
 _WITHOUT_INDICATION = {
-    Outcome.READY: "ready",
     Outcome.COMPLETED: "completed",
     Outcome.UNKNOWN: "at the end of the watch, its status said neither that it is ready nor that it ended",
 }
@@ -49,6 +49,8 @@ def _count_pods(assessment: Assessment, number: int | None = 1) -> str:
 
 
 def _describe_unqualified(pod: WatchedPod, assessment: Assessment) -> str:
+    if assessment.outcome is Outcome.READY:
+        return f"ready for the {max(0, assessment.ready_s or 0):.0f} s watched"
     clauses = []
     for name, indications in itertools.groupby(assessment.indications, lambda indication: indication.container):
         clauses += _describe_indications(pod, assessment, name, list(indications))
@@ -121,7 +123,9 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             allowance = f"its startup probe allows {indication.schedule.allowance_s} s"
             return f"container {name} is still starting after {indication.elapsed_s:.0f} s; {allowance}"
         case Cause.BROKEN_PROBE:
-            return f"the {indication.probe} probe of container {name} cannot run, so it does not become ready"
+            return (
+                f"the {indication.probe} probe of container {name} has not been able to run so far, so it is not ready"
+            )
         case Cause.STORAGE_UNCHECKED:
             return "the kubelet has not checked its disk usage yet"
         case Cause.NEVER_READY:
@@ -168,8 +172,7 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
         case Cause.READINESS_GATE:
             return "its containers are ready, but nothing in the lab sets its readinessGates"
         case Cause.UNFINISHED:
-            waiting = ", and Helm waits for that" if expected.is_hook else ""
-            return f"has not completed after {indication.elapsed_s:.0f} s{waiting}"
+            return f"has not completed after {indication.elapsed_s:.0f} s{_explain_expected_end(expected)}"
         case Cause.PROBE_ERROR:
             return f"a probe of container {name} could not run, and the kubelet ignored that"
         case Cause.PROBE_NOT_SEEN:
@@ -185,6 +188,12 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             return f"the node's containerd is older than 2.2, and ignores the subPath of image volume {volumes}"
         case _:
             raise ValueError(f"{indication.cause} is the fault of a container")
+
+
+def _explain_expected_end(expected: Expectations) -> str:
+    if expected.is_hook:
+        return ", and Helm waits for that"
+    return "" if expected.is_job else ", although its restartPolicy is that of a pod that ends"
 
 
 def _describe_silent_probe(indication: Indication) -> str:

@@ -1,4 +1,4 @@
-"""Without --duration, the watch goes on only for pods that time can decide. The pods are those of a real watch."""
+"""Without --duration, the watch goes on until every pod has settled. The pods are those of a real watch."""
 
 import json
 from dataclasses import replace
@@ -7,25 +7,31 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.core import signals
+from lab.core.model import Interrupted
 from lab.observe.events import Probe
+from lab.observe.starvation import LOAD_FILE
 from lab.tools.tryout import extension, rounds, storage
 from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
 from lab.workloads.common.timeline import Event, Kind, parse_time
 from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations
+from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import Outcome, decide
-from lab.workloads.watch.parser import preview
+from lab.workloads.watch.outcome import BARE_POD, Outcome, decide
+from lab.workloads.watch.parser import build_preview
 from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
 from lab.workloads.watch.wording import describe_outcome
 from tests.helpers.load import starve
+from tests.helpers.manifests import load_workloads
 from tests.helpers.raw import edit_pod, read_raw
 
 WATCH = read_raw("tests/data/captures/watch/raw")
 WATCHED = stage.parse(WATCH).runs[0]
 END_S = WATCHED["ready-1"].end_s
 JOB = Expectations(is_job=True)
+QUIET = json.dumps({"kind": "start", "asks_for_contention": False})
+SAMPLES_START = {"kind": "start", "program": "pod-memory", "version": 1}
 
 
 def find_pod(name, fields=None):
@@ -34,43 +40,127 @@ def find_pod(name, fields=None):
     return next(pod for pod in json.loads(raw["pods-1.json"])["items"] if pod["metadata"]["name"] == name)
 
 
+def write_samples(*records):
+    return "".join(json.dumps(record) + "\n" for record in (SAMPLES_START, *records))
+
+
+def preview(item, events=WATCH["events-1.json"], samples=()):
+    raw = WATCH | build_preview([item], events, History(), END_S, 30)
+    return rounds.parse_round(raw | {rounds.SAMPLES_FILE: write_samples(*samples, {"kind": "end"})})
+
+
 def look_at(name, fields=None):
-    return preview(WATCH, [find_pod(name, fields)], WATCH["events-1.json"], History(), END_S)[name]
+    return preview(find_pod(name, fields)).pods[name]
+
+
+def is_awaited(pod, expected=BARE_POD):
+    watch = rounds.Round(pods={"web": pod}, stored={}, samples={}, duration_s=30, was_cut=False)
+    return bool(extension.find_unsettled(watch, "web", expected, 270))
+
+
+def add_event(item, reason, message, **fields):
+    """Return the events of the watch with one more warning, about the first container of a pod."""
+    events = json.loads(WATCH["events-1.json"])["items"]
+    involved = {"kind": "Pod", **{key: item["metadata"][key] for key in ("name", "namespace", "uid")}}
+    involved["fieldPath"] = "spec.containers{app}"
+    time = datetime.fromtimestamp(END_S - 1, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    event = {"involvedObject": involved, "type": "Warning", "reason": reason, "message": message, "lastTimestamp": time}
+    others = [
+        other for other in events if other["involvedObject"]["uid"] != involved["uid"] or other["type"] == "Normal"
+    ]
+    return json.dumps({"items": [*others, event | fields]})
 
 
 @pytest.mark.parametrize("name", [name for name, pod in WATCHED.items() if pod.status])
 def test_a_look_during_the_watch_agrees_with_its_end(name):
-    during, after = (
-        (decide(pod).is_good, extension.is_pending(pod, decide(pod))) for pod in (look_at(name), WATCHED[name])
-    )
+    during, after = ((decide(pod).is_good, is_awaited(pod)) for pod in (look_at(name), WATCHED[name]))
     assert during == after
 
 
 @pytest.mark.parametrize(
-    ("name", "expected", "is_pending"),
+    ("name", "expected", "is_unsettled"),
     [
         ("ready-1", Expectations(), False),
         ("ready-1", JOB, True),
+        ("ready-1", Expectations(is_one_off=True), True),
         ("ready-1", replace(JOB, deadline_s=5), False),
         ("ready-1", replace(JOB, deadline_s=300, turns=99), True),
         ("crash-loop-3", Expectations(), False),
         ("oom-4", JOB, False),
         ("never-ready-7", Expectations(), True),
+        ("was-ready-8", Expectations(), True),
         ("init-hangs-10", Expectations(), True),
         ("sidecar-11", JOB, False),
     ],
 )
-def test_only_an_undecided_pod_is_awaited(name, expected, is_pending):
-    pod = look_at(name)
-    assert extension.is_pending(pod, decide(pod, expected)) == is_pending
+def test_only_a_pod_that_has_not_settled_is_awaited(name, expected, is_unsettled):
+    assert is_awaited(look_at(name), expected) == is_unsettled
 
 
-@pytest.mark.parametrize(("delay_s", "is_pending"), [(100, True), (600, False)])
-def test_a_probe_that_runs_only_after_the_limit_is_not_awaited(delay_s, is_pending):
-    probe = {"tcpSocket": {"port": 80}, "initialDelaySeconds": delay_s}
-    item = find_pod("never-ready-7", {"spec.containers.0.readinessProbe": probe})
-    pod = preview(WATCH, [item], '{"items": []}', History(), END_S)["never-ready-7"]
-    assert extension.is_pending(pod, decide(pod)) == is_pending
+@pytest.mark.parametrize(
+    ("policy", "own_policy", "must_complete"),
+    [
+        ("Never", None, True),
+        ("OnFailure", None, True),
+        ("Always", None, False),
+        (None, None, False),
+        ("Never", "Always", False),
+    ],
+)
+def test_a_pod_that_never_restarts_by_itself_is_meant_to_complete(tmp_path, policy, own_policy, must_complete):
+    spec = {"restartPolicy": policy, "containers": [{"name": "app", "image": "app", "restartPolicy": own_policy}]}
+    file = tmp_path / "pod.json"
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "batch"}, "spec": spec}))
+    (workload,) = load_workloads(str(file))
+    assert read_expectations(workload).must_complete == must_complete
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "is_unsettled"),
+    [
+        ("CreateContainerConfigError", 'secret "database" not found', False),
+        ("CreateContainerError", "context deadline exceeded", True),
+        ("ContainerCreating", "", True),
+    ],
+)
+def test_a_container_that_the_kubelet_refuses_to_create_is_not_awaited(reason, message, is_unsettled):
+    status = {
+        "name": "app",
+        "ready": False,
+        "restartCount": 0,
+        "state": {"waiting": {"reason": reason, "message": message}},
+    }
+    pod = look_at("never-ready-7", {"status.phase": "Pending", "status.containerStatuses": [status]})
+    assert is_awaited(pod) == is_unsettled
+
+
+def test_the_event_of_a_failed_hook_decides_before_the_status_does():
+    status = {"name": "app", "ready": False, "restartCount": 0, "state": {"waiting": {"reason": "ContainerCreating"}}}
+    item = find_pod("never-ready-7", {"status.phase": "Pending", "status.containerStatuses": [status]})
+    pod = preview(item, add_event(item, "FailedPostStartHook", "PostStartHook failed")).pods["never-ready-7"]
+
+    assert decide(pod).outcome is Outcome.FAILED
+    assert describe_outcome(pod) == "container app was killed after its postStart hook failed"
+
+
+@pytest.mark.parametrize(
+    ("owner", "limit", "mib_per_s", "is_unsettled"),
+    [
+        ("spec.containers.0", "64Mi", 1, True),
+        ("spec", "64Mi", 1, True),
+        ("spec.containers.0", "1Gi", 1, False),
+        ("spec.containers.0", "64Mi", 0, False),
+        ("spec.containers.0", "0", 1, False),
+    ],
+)
+def test_memory_is_awaited_if_its_trend_reaches_the_limit_within_the_watch(owner, limit, mib_per_s, is_unsettled):
+    item = find_pod("ready-1", {"spec.containers.0.resources": {}, f"{owner}.resources": {"limits": {"memory": limit}}})
+    samples = []
+    for second in range(30):
+        usage = {"kind": "sample", "t": second, "used": (5 + second * mib_per_s) << 20, "cache": 0}
+        samples += [usage | {"uid": item["metadata"]["uid"], "container": name, "id": name} for name in ("app", "")]
+    state = extension.find_unsettled(preview(item, samples=samples), "ready-1", Expectations(), 270)
+    assert state == ("its memory is rising towards its limit: 24 to 34 MiB in the last 10 s" if is_unsettled else "")
 
 
 def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
@@ -78,8 +168,7 @@ def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
     probe = OpenProbe(probe=Probe.LIVENESS, state=ProbeState.FAILING, since_s=END_S, decided_s=END_S + 40)
     hung = replace(pod, containers={"app": replace(pod.containers["app"], open_probes=[probe])})
 
-    assert not extension.is_pending(pod, decide(pod))
-    assert extension.is_pending(hung, decide(hung))
+    assert is_awaited(hung)
     assert "the liveness probe of container app is failing" in describe_outcome(hung)
 
 
@@ -93,7 +182,7 @@ def test_a_failing_liveness_probe_is_awaited_although_its_kill_would_come_after_
     failing = replace(pod, containers={"app": container})
 
     assert decide(failing).indications[0].needed_s > extension.LIMIT_S
-    assert extension.is_pending(failing, decide(failing))
+    assert is_awaited(failing)
 
 
 def write_rounds(*starts_s, end="no resources are starved"):
@@ -104,7 +193,7 @@ def write_rounds(*starts_s, end="no resources are starved"):
     )
 
 
-def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
+def extend(monkeypatch, find_at, checked_s=-2, is_last=True, load=QUIET):
     """Return the seconds that the extension waits, and its lines. ``find_at`` gives the pod after so many seconds."""
     sleeps = []
     lines = []
@@ -113,6 +202,7 @@ def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
     monkeypatch.setattr(extension, "make_pod_name", lambda workload: workload.name)
     monkeypatch.setattr(extension, "read_expectations", lambda workload: Expectations())
     monkeypatch.setattr(storage, "read_log", lambda ctx: write_rounds(END_S + checked_s))
+    monkeypatch.setattr(rounds.SampleReader, "read", lambda self, ctx: write_samples({"kind": "end"}))
     name = find_at(0)["metadata"]["name"]
     context = SimpleNamespace(
         experiment=SimpleNamespace(get_settings=lambda _: SimpleNamespace(duration_s=30)),
@@ -120,6 +210,7 @@ def extend(monkeypatch, find_at, checked_s=-2, is_last=True):
         cluster=SimpleNamespace(check_processes=lambda: None, texts=WATCH),
         host=SimpleNamespace(run=lambda command: SimpleNamespace(stdout=str(END_S + sum(sleeps)))),
         find_pods=lambda _: {name: find_at(sum(sleeps))},
+        load=SimpleNamespace(format=lambda: load),
         progress=lines.append,
     )
     waiting = extension.Extension([SimpleNamespace(name=name, title="Pod web")])
@@ -136,6 +227,39 @@ def test_the_wait_is_announced_once_and_ends_at_the_limit(monkeypatch):
     seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("init-hangs-10"))
     assert seconds == extension.LIMIT_S
     assert line.startswith("Pod web: init container setup still runs")
+
+
+def test_the_wait_sees_the_starvation_that_the_answer_will(monkeypatch):
+    """Otherwise, it would stop at a kill that the answer then excuses."""
+    assert extend(monkeypatch, lambda seconds: find_pod("probe-5")) == (0, [])
+    seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("probe-5"), load=starve(WATCH, END_S)[LOAD_FILE])
+    assert seconds == extension.LIMIT_S
+    assert "the node was starved" in line
+
+
+def test_an_interruption_ends_the_wait_and_leaves_time_for_the_answer(monkeypatch):
+    def find_at(seconds):
+        if seconds >= 10:
+            raise Interrupted("stopped by SIGINT")
+        return find_pod("init-hangs-10")
+
+    monkeypatch.setattr(signals, "_grace", signals._Grace())
+    seconds, _ = extend(monkeypatch, find_at)
+    assert (seconds, signals.compute_grace_s()) == (10, extension.ANSWER_S)
+
+
+def test_samples_are_read_once_and_only_as_whole_lines():
+    written = write_samples({"kind": "ports", "uid": "uid", "ports": [80]})
+    lengths = iter([len(written) - 5, len(written)])
+
+    def run(command):
+        start = int(command.argv[1].removeprefix("--bytes=+")) - 1
+        return SimpleNamespace(stdout=written[start : next(lengths)])
+
+    reader = rounds.SampleReader()
+    context = SimpleNamespace(host=SimpleNamespace(run=run))
+    assert parse_ports(reader.read(context)) == {}
+    assert parse_ports(reader.read(context))["uid"].all == [80]
 
 
 def test_a_pod_that_is_ready_late_is_then_watched_for_the_usual_time(monkeypatch):
@@ -209,32 +333,31 @@ def test_only_a_limit_needs_a_check_of_disk_usage(fields, is_awaited):
 
 def test_an_eviction_that_has_begun_ends_the_wait():
     item = find_pod("ready-1")
-    involved = {"kind": "Pod", **{key: item["metadata"][key] for key in ("name", "namespace", "uid")}}
-    event = json.loads(WATCH["events-1.json"])["items"][0]
-    event |= {"involvedObject": involved, "type": "Warning", "reason": "Evicted", "message": "Too much. "}
-    pod = preview(WATCH, [item], json.dumps({"items": [event]}), History(), END_S)["ready-1"]
+    pod = preview(item, add_event(item, "Evicted", "Too much. ")).pods["ready-1"]
 
     assert (decide(pod).outcome, describe_outcome(pod)) == (Outcome.FAILED, "Evicted: Too much.")
 
 
 @pytest.mark.parametrize("probe", [Probe.STARTUP, Probe.READINESS])
-@pytest.mark.parametrize(("errors", "failures", "is_broken"), [(5, 0, True), (1, 0, False), (5, 1, False)])
-def test_a_probe_that_cannot_run_ends_the_wait(probe, errors, failures, is_broken):
+@pytest.mark.parametrize(
+    ("result", "is_broken"),
+    [
+        ("errored and resulted in unknown state: stat /tmp/check: no such file or directory", True),
+        ("errored and resulted in unknown state: rpc error: code = DeadlineExceeded", False),
+        ("failed: not yet", False),
+    ],
+)
+def test_a_probe_that_cannot_run_yet_is_named_and_awaited(probe, result, is_broken):
     fields = {
-        f"spec.containers.0.{probe}Probe": {"httpGet": {"port": "absent"}},
+        f"spec.containers.0.{probe}Probe": {"exec": {"command": ["/tmp/check"]}},
         "status.containerStatuses.0.started": probe is Probe.READINESS,
     }
-    pod = look_at("never-ready-7", fields)
-    counts = {Kind.PROBE_ERROR: errors, Kind.PROBE_FAILED: failures}
-    events = [
-        Event(kind=kind, time_s=END_S, pod="", uid="", probe=probe, count=count)
-        for kind, count in counts.items()
-        if count
-    ]
-    pod = replace(pod, containers={"app": replace(pod.containers["app"], events=events)})
+    item = find_pod("never-ready-7", fields)
+    events = add_event(item, "Unhealthy", f"{probe.capitalize()} probe {result}", count=5)
+    pod = preview(item, events).pods["never-ready-7"]
 
-    assert extension.is_pending(pod, decide(pod)) != is_broken
-    assert (f"the {probe} probe of container app cannot run" in describe_outcome(pod)) == is_broken
+    assert is_awaited(pod)
+    assert (f"the {probe} probe of container app has not been able to run so far" in describe_outcome(pod)) == is_broken
     watch = rounds.Round(pods={"web": pod}, stored={}, samples={}, duration_s=30, was_cut=False)
     assert (build_row(watch, "web", "app", decide(pod))[0].text == "probe error") == is_broken
 
@@ -265,6 +388,35 @@ def test_a_probed_port_on_which_the_pod_never_listened_is_named(listening, is_na
     records = [{"kind": "start", "program": "pod-memory", "version": 1}]
     records += [{"kind": "ports", "uid": "uid", "ports": [port]} for port in listening]
     ports = parse_ports("\n".join(map(json.dumps, [*records, {"kind": "end"}])))
-    pod = replace(stage.parse(raw).runs[0]["probe-5"], ports=ports.get("uid", ()))
+    pod = replace(stage.parse(raw).runs[0]["probe-5"], ports=ports["uid"].all if ports else ())
 
     assert ("app is probed on port 8080, but the pod listened only on 80" in stage.list_remarks(pod)) == is_named
+
+
+@pytest.mark.parametrize(
+    ("result", "is_excused"),
+    [
+        ("failed: HTTP probe failed with statuscode: 404", False),
+        ("errored and resulted in unknown state: stat /tmp/check: no such file or directory", False),
+        ("failed: HTTP probe failed with statuscode: 503", True),
+        ('failed: Get "http://10.0.0.2:80/": context deadline exceeded', True),
+        ("failed: dial tcp 10.0.0.2:80: connect: connection refused", True),
+    ],
+)
+def test_a_starved_node_excuses_only_what_it_can_cause(result, is_excused):
+    events = add_event(find_pod("never-ready-7"), "Unhealthy", f"Readiness probe {result}")
+    pod = stage.parse(starve(WATCH | {"events-1.json": events}, END_S)).runs[0]["never-ready-7"]
+    assert decide(pod).outcome is (Outcome.UNKNOWN if is_excused else Outcome.NOT_READY)
+
+
+@pytest.mark.parametrize(("loopback", "is_named"), [([[8080], [8080]], True), ([[8080], []], False)])
+def test_a_probed_port_that_is_open_only_on_the_loopback_address_is_named(loopback, is_named):
+    raw = dict(WATCH)
+    edit_pod(raw, "pods-1.json", "probe-5", {"spec.containers.0.livenessProbe": {"httpGet": {"port": 8080}}})
+    uid = find_pod("probe-5")["metadata"]["uid"]
+    records = [{"kind": "ports", "uid": uid, "ports": [8080], "loopback": ports} for ports in loopback]
+    raw[rounds.SAMPLES_FILE] = write_samples(*records, {"kind": "end"})
+    pod = rounds.parse_round(starve(raw, END_S)).pods["probe-5"]
+
+    assert (f"app is probed on port 8080, {stage.ONLY_LOOPBACK}" in stage.list_remarks(pod)) == is_named
+    assert decide(pod).outcome is (Outcome.FAILED if is_named else Outcome.UNKNOWN)

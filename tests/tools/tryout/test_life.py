@@ -33,10 +33,10 @@ def drop_lines(raw, file, text):
 @pytest.mark.parametrize(
     ("name", "outcome", "ending", "exit_code"),
     [
-        ("polite", "ready", None, 0),
-        ("deaf", "ready", "container app did not exit within 9 s of SIGTERM and was killed", 0),
-        ("overrun", "ready", "used up the grace period of 4 s, and the container was killed", 0),
-        ("no-program", "ready", "the preStop hook of container app failed", 0),
+        ("polite", "ready for the 21 s watched", None, 0),
+        ("deaf", "ready for the 29 s watched", "container app did not exit within 9 s of SIGTERM and was killed", 0),
+        ("overrun", "ready for the 22 s watched", "used up the grace period of 4 s, and the container was killed", 0),
+        ("no-program", "ready for the 25 s watched", "the preStop hook of container app failed", 0),
         ("in-hook", "container app is still in its postStart hook", "still there after 28 s", 3),
         ("all-again", "container app exited with code 7", None, 1),
         ("evicted", "Evicted: Pod ephemeral local storage usage exceeds the total limit of containers 1Mi.", None, 1),
@@ -182,7 +182,8 @@ def test_on_a_real_node(cache, artifacts, tmp_path, monkeypatch, capsys):
         "Pod migration: completed.",
         "Pod in-hook: container app is still in its postStart hook.",
         "Pod all-again: container app exited with code 7.",
-        "Pod deaf: ready. When deleted, container app did not exit within",
+        "Pod deaf: ready for the",
+        "s watched. When deleted, container app did not exit within",
         "the preStop hook of container app failed",
     ):
         assert text in output

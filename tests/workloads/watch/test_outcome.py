@@ -68,9 +68,13 @@ def test_a_pod_with_a_sidecar_completes_only_with_all_its_containers():
 @pytest.mark.parametrize(
     ("pods", "peers", "text"),
     [
-        (1, Peers.NONE, "ready"),
-        (3, Peers.NONE, "ready (1 of 3 pods ran)"),
-        (3, Peers.ORDERED, "ready, but only 1 of 3 pods ran, and the others may behave differently"),
+        (1, Peers.NONE, "ready for the 33 s watched"),
+        (3, Peers.NONE, "ready for the 33 s watched (1 of 3 pods ran)"),
+        (
+            3,
+            Peers.ORDERED,
+            "ready for the 33 s watched, but only 1 of 3 pods ran, and the others may behave differently",
+        ),
     ],
 )
 def test_the_line_says_how_many_pods_ran(pods, peers, text):
@@ -136,7 +140,7 @@ def test_a_deadline_in_exponent_form_is_applied(tmp_path):
     spec = f"{{activeDeadlineSeconds: 2.592e+06, backoffLimit: 2.0, template: {pod}}}"
     (tmp_path / "job.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {{name: a}}\nspec: {spec}\n")
     (job,) = load_workloads(str(tmp_path / "job.yaml"))
-    assert read_expectations(job) == replace(JOB, deadline_s=2_592_000, backoff_limit=2)
+    assert read_expectations(job) == replace(JOB, is_one_off=True, deadline_s=2_592_000, backoff_limit=2)
 
 
 def test_versions_that_differ_only_in_the_time_watched_share_a_sentence():

@@ -116,7 +116,7 @@ def test_log_values_are_those_of_the_last_termination(watched, pod, log):
 @pytest.mark.parametrize(
     ("name", "pattern", "code"),
     [
-        ("ready-1", "^ready$", 0),
+        ("ready-1", r"^ready for the \d+ s watched$", 0),
         ("restarted-2", "app exited with code 0 and restarted", 1),
         ("crash-loop-3", "app exited with code 3", 1),
         ("oom-4", "app was OOM-killed.*31.8 of 32 MiB", 1),

@@ -85,18 +85,25 @@ def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
 
     def collect(ctx: StageContext) -> None:
         extend = extension.Extension(workloads)
-        collect_life(ctx, extend)
+        collect_samples(ctx, extend)
         ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds, "limit_s": extension.LIMIT_S}) + "\n")
+        if extend.interruption:
+            raise extend.interruption
+        _collect_shutdown(ctx)
 
     def params(options: Options) -> JSON:
-        return {**LIFE_STAGE.params(options), "extends_to_s": extension.LIMIT_S}
+        return {**LIFE_STAGE.params(options), "extends_to_s": extension.LIMIT_S, "until": "settled"}
 
-    return replace(LIFE_STAGE, collect=collect, params=params)
+    return replace(LIFE_STAGE, collect=collect, params=params, checkpoint=rounds.EXTENSION_FILE)
 
 
-def collect_life(ctx: StageContext, extend: watch.Extend | None = None) -> None:
+def collect_life(ctx: StageContext) -> None:
     """Watch the pods once, and then delete them."""
-    collect_samples(ctx, extend)
+    collect_samples(ctx)
+    _collect_shutdown(ctx)
+
+
+def _collect_shutdown(ctx: StageContext) -> None:
     try:
         shutdown.collect(ctx)
     except CommandError as error:

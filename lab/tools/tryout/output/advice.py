@@ -105,7 +105,7 @@ def describe(title: str, answers: Mapping[str, Answer]) -> str:
 
 def _drop_times(answer: Answer) -> Answer:
     indications = tuple(replace(indication, elapsed_s=0) for indication in answer.assessment.indications)
-    return replace(answer, assessment=replace(answer.assessment, indications=indications))
+    return replace(answer, assessment=replace(answer.assessment, indications=indications, ready_s=0))
 
 
 def _capitalize(text: str) -> str:

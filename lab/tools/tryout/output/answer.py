@@ -11,9 +11,11 @@ from lab.results.reading import Reading
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
+from lab.terminal import console
 from lab.tools.tryout import adhoc, namespaces
 from lab.tools.tryout.output import cgroups, images, limit
 from lab.tools.tryout.pod_changes import PodChanges
+from lab.tools.tryout.rounds import EXTENSION_FILE
 
 
 def show(
@@ -38,6 +40,16 @@ def show_unfinished_search(workloads: Sequence[Workload], plan: Plan, lab: Lab, 
     """Print the rounds that a search had finished when it was interrupted or failed."""
     for reading in read_results(plan, lab, ()):
         limit.show_unfinished(choose_titles(workloads), reading, is_kept=is_kept)
+
+
+def show_unfinished_watch(workloads: Sequence[Workload], plan: Plan, lab: Lab) -> None:
+    """Print the answer of each version whose pods were watched until the run was interrupted."""
+    readings = [reading for reading in read_results(plan, lab, ()) if EXTENSION_FILE in reading.raw()]
+    readings.sort(key=lambda reading: plan.cells.index(reading.cell))
+    if readings:
+        versions = " and ".join(reading.cell.label for reading in readings)
+        console.show(f"\nInterrupted. This is the answer so far, on {versions}.", "bold")
+        show(workloads, {"watch": readings}, (), real_images=True, find_limit=False)
 
 
 def choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:

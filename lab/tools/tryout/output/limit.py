@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
+from dataclasses import replace
 from itertools import groupby
 
 import yaml
@@ -36,7 +37,7 @@ from lab.tools.tryout.output import advice, conditions, events, logs, quotas
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.tools.why.terminal import show_caveats
 from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
-from lab.workloads.watch.expectations import read_expectations
+from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.outcome import decide
 
 OWN_LOAD = (
@@ -65,7 +66,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
             console.show(printable(remark), "yellow")
         _show_rounds(search, name, reading.raw())
     quotas.show(workloads, [reading])
-    jobs = {make_pod_name(workload) for workload in workloads if read_expectations(workload).must_complete}
+    jobs = {make_pod_name(workload) for workload in workloads if _read_expectations(workload).must_complete}
     _show_notes(search, titles, reading, jobs)
     for sentence in describe_partial_loads(workloads):
         console.show(printable(sentence), "yellow")
@@ -75,6 +76,11 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         console.show("")
         codes.append(_show_answer(search, name, printable(titles[name]), workload, jobs))
     return combine_exit_codes(codes)
+
+
+def _read_expectations(workload: Workload) -> Expectations:
+    """A search asks only what a container survives, so a pod that is never restarted may be its server."""
+    return replace(read_expectations(workload), is_one_off=False)
 
 
 def describe_partial_loads(workloads: Sequence[Workload]) -> list[str]:
@@ -171,7 +177,7 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs:
     for name in idle:
         console.show(printable(f"{title}: {_name_target(name)} {describe_idle(search, Target(pod, name))}"), "yellow")
     for name in found:
-        text, caveats = describe_found(search, Target(pod, name), read_expectations(workload))
+        text, caveats = describe_found(search, Target(pod, name), _read_expectations(workload))
         line = " ".join([f"{title}: {_name_target(name)} {text}", *caveats])
         console.show(printable(line), "yellow" if caveats else "green")
     for sentence in advice.list_low_requests(search.rounds[-1], pod):

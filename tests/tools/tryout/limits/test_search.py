@@ -109,7 +109,7 @@ def test_a_limit_that_was_not_tested_is_not_recommended(show):
     [
         (1, "Add --find-limit to test higher limits."),
         (2, "Add --find-limit to test whether it levels off."),
-        (3, "Pod api: ready."),
+        (3, "Pod api: ready for the "),
     ],
 )
 def test_without_the_flag_the_table_says_what_to_do(show, number, ending):

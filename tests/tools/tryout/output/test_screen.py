@@ -118,7 +118,7 @@ def test_a_node_that_was_starved_only_in_the_shutdown_is_named_once(show):
     text = " ".join(show("polite", "deaf", "overrun", raws=[raw], known=workloads).split())
 
     assert text.count("During the shutdown, the node was starved") == text.count("of its speed") == 1
-    assert "Pod overrun: ready. When deleted, the lab cannot tell whether it stops cleanly" in text
+    assert "Pod overrun: ready for the 22 s watched. When deleted, the lab cannot tell whether it stops cleanly" in text
 
 
 def test_a_repeated_line_of_a_log_takes_one_row(show):
