@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Sequence
 
 _VERSION = re.compile(r"v?\d+\.\d+(\.\d+)?([-+][\w.+-]+)?")
+_RANGE = re.compile(r"^(v?\d[\w.+-]*\d)\.{2,3}(v?\d[\w.+-]*)$")
 
 
 def is_version(text: str) -> bool:
@@ -58,12 +59,14 @@ def _continues_list(argument: str, option: str) -> bool:
 
 
 def split_versions(arguments: Sequence[str]) -> list[str]:
-    """Return the arguments of `lab diff`, with the two versions apart if they were typed as for `lab run`.
+    """Return the arguments of `lab diff`, with the two versions apart if they were typed as for `lab run` or Git.
 
     >>> split_versions(["--versions", "1.36,1.37", "--json"])
     ['1.36', '1.37', '--json']
+    >>> split_versions(["1.36..1.37"])
+    ['1.36', '1.37']
     """
-    joined = join_lists(arguments, ["--versions"])
+    joined = join_lists([_RANGE.sub(r"\1,\2", argument) for argument in arguments], ["--versions"])
     values = [argument.removeprefix("--versions=") for argument in joined]
     lists = [value for value in values if _continues_list(value, "--versions")]
     if not any("," in value for value in lists):

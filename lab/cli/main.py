@@ -22,7 +22,7 @@ from lab.cli.help import format_description
 from lab.cli.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
-from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
+from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError, UsageError
 from lab.terminal import console
 
 EXIT_BROKEN_PIPE = 141
@@ -146,6 +146,8 @@ def _run_command(args: list[str]) -> int:
     if args[:1] == ["help"]:
         args = [*args[1:], "--help"]
     try:
+        if args[:1] == ["experiments"]:
+            raise UsageError("that is a target of the Makefile: in a clone, run `make experiments VERSIONS=v1.37.1`")
         translated = legacy.translate(args)
         app = build_app(_find_subcommand(translated))
         code: Any = app(args=translated, standalone_mode=False)

@@ -1,4 +1,4 @@
-"""Recognize a version, a report or a workload in place of a path, and give the command that was meant."""
+"""Recognize a version, a report, a workload, a URL or an option in place of a path, and give the command that was meant."""
 
 from __future__ import annotations
 
@@ -12,23 +12,16 @@ from lab.cli.commas import is_version
 from lab.cli.installed import format_program
 from lab.core.frozen import frozen
 from lab.core.model import UsageError
+from lab.manifest.owners import is_workload_resource
 
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
 _TAKE_MANIFESTS = ("why", "try", "scan")
 _REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
 _KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".toml")
-_KINDS = {
-    "pod": "po",
-    "deployment": "deploy",
-    "statefulset": "sts",
-    "daemonset": "ds",
-    "replicaset": "rs",
-    "replicationcontroller": "rc",
-    "job": "job",
-    "cronjob": "cj",
-}
-"""The kinds of workloads, with kubectl's short names."""
+_URL = re.compile(r"https?://")
+_PASTED_OPTION = re.compile(r"[\N{EN DASH}\N{EM DASH}]-?(?=[a-z]{2})")
+"""Word processors and chats replace two hyphens with a dash."""
 
 
 @frozen(kw_only=True)
@@ -63,12 +56,45 @@ def check_operands(line: CommandLine) -> None:
     """Raise UsageError with the right command if an operand is something else than the path that it has to be."""
     if "--help" in line.arguments or "-h" in line.arguments:
         return
-    if line.name in _TAKE_A_FOLDER:
+    if line.name != "ssh":
+        _check_dashes(line)
+    if line.name in ("diff", "export"):
+        _check_experiment(line)
+    elif line.name in _TAKE_A_FOLDER:
         _check_versions(line)
         _check_report(line)
     elif line.name in _TAKE_MANIFESTS and not (line.name == "why" and "--live" in line.arguments):
         _check_versions(line)
         _check_workload(line)
+        _check_url(line)
+
+
+def _check_dashes(line: CommandLine) -> None:
+    arguments = list(line.arguments)
+    for position, operand in line.operands.items():
+        if _PASTED_OPTION.match(operand) and not os.path.lexists(operand):
+            arguments[position] = _PASTED_OPTION.sub("--", operand, count=1)
+    if arguments != list(line.arguments):
+        raise UsageError(f"an option starts with two hyphens, and not with a dash:{_format(line.name, *arguments)}")
+
+
+def _check_experiment(line: CommandLine) -> None:
+    """The two sides of `lab diff` may be folders."""
+    extra = list(line.operands.items())[2 if line.name == "diff" else 0 :]
+    for position, operand in extra:
+        if os.path.isfile(os.path.join(operand, "CLAIM.md")):
+            rest = line.omit([position])
+            if not line.list_other_operands([position]):
+                rest.insert(0, "results.csv")
+            command = _format(line.name, *rest, "--experiment", operand)
+            raise UsageError(f"`lab {line.name}` takes the folder of an experiment as an option:{command}")
+
+
+def _check_url(line: CommandLine) -> None:
+    for position, operand in line.operands.items():
+        if _URL.match(operand):
+            command = f"curl -fsSL {shlex.quote(operand)} | {format_program()} {shlex.join([line.name, '-', *line.omit([position])])}"
+            raise UsageError(f"the lab does not download manifests. Clone a repository, or pipe a file:\n  {command}")
 
 
 def _check_versions(line: CommandLine) -> None:
@@ -160,7 +186,7 @@ def _names_workload(operand: str) -> bool:
     match = _KIND_AND_NAME.fullmatch(operand)
     if match is None or operand.endswith(_MANIFEST_SUFFIXES) or os.path.lexists(operand):
         return False
-    return any(match[1].lower() in (kind, f"{kind}s", short) for kind, short in _KINDS.items())
+    return match[1].lower() in ("po", "pod", "pods") or is_workload_resource(match[1])
 
 
 def _advise_on_workload(line: CommandLine, position: int) -> str:

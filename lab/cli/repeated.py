@@ -49,7 +49,9 @@ class WarningCommand(TyperCommand):
     def _require_two_arguments(self, args: list[str]) -> None:
         if self.name == "diff" and (split := split_versions(args)) != args:
             command = f"{format_program()} diff {shlex.join(split)}"
-            raise UsageError(f"`lab diff` takes two versions as separate arguments, without a comma:\n  {command}")
+            raise UsageError(
+                f"`lab diff` takes two versions as separate arguments, with only a space between them:\n  {command}"
+            )
 
     def _check_operands(self, args: list[str]) -> None:
         """After an unknown option, nobody can tell its value from an operand. The parser then names the option."""

@@ -154,6 +154,10 @@ def export(
     from lab.report import export as table
     from lab.stages import by_name
 
+    if target.is_dir():
+        raise UsageError(f"{target} is a folder: name the file to write, such as {target / 'results.csv'}")
+    if target.suffix.lower() in (".xlsx", ".xls", ".ods", ".json", ".html", ".parquet"):
+        console.warn(f"{target} gets CSV, whatever its name says: call it {target.with_suffix('.csv')}")
     reader, store = open_results(folder, results)
     _, selection = reader.read_analyses(store)
     frame = table.build_frame(selection, by_name)

@@ -8,6 +8,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
 from tests.cli.conftest import POD
+from tests.conftest import ROOT
 
 
 def fail(capfd, command):
@@ -145,3 +146,28 @@ def test_a_file_may_have_the_name_of_a_workload_or_a_version(experiment, path):
 def test_an_experiment_may_have_the_name_of_a_version_or_a_report(experiment, node, monkeypatch, name):
     monkeypatch.chdir(experiment.folder.rename(experiment.folder.with_name(name)).parent)
     assert main(["plan", name, "--versions", "1.36"]) == EXIT_OK
+
+
+@pytest.mark.parametrize(
+    ("command", "advice"),
+    [
+        ("diff 1.36 1.37 ../experiment", "lab diff 1.36 1.37 --experiment ../experiment"),
+        ("diff 1.36..1.37", "lab diff 1.36 1.37"),
+        ("diff v1.37.1...v1.38.0-rc.0 --json", "lab diff v1.37.1 v1.38.0-rc.0 --json"),
+        ("export ../experiment", "lab export results.csv --experiment ../experiment"),
+        ("export all.csv ../experiment", "lab export all.csv --experiment ../experiment"),
+        ("export manifests", "name the file to write, such as manifests/results.csv"),
+        ("experiments", "run `make experiments VERSIONS=v1.37.1`"),
+        ("plan \N{EM DASH}versions 1.37", "lab plan --versions 1.37"),
+        ("scan . \N{EN DASH}-strict", "lab scan . --strict"),
+        ("scan https://example.org/web.yaml --strict", "curl -fsSL https://example.org/web.yaml | lab scan - --strict"),
+    ],
+)
+def test_a_common_mistake_gets_its_cause(experiment, capfd, monkeypatch, command, advice):
+    monkeypatch.chdir(experiment.folder.rename(experiment.folder.with_name("experiment")))
+    assert fail(capfd, command).endswith(f"{advice}\n")
+
+
+def test_an_export_says_that_a_spreadsheet_gets_csv(tmp_path, capfd):
+    assert main(["export", str(tmp_path / "all.xlsx"), "--experiment", str(ROOT / "experiments/resize")]) == EXIT_OK
+    assert "gets CSV, whatever its name says" in " ".join(capfd.readouterr().err.split())

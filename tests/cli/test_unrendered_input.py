@@ -64,6 +64,15 @@ def test_the_lines_of_a_template_are_checked_whatever_its_suffix(suffix):
     assert run("scan .")[0] == 1
 
 
+def test_a_folder_with_only_a_clean_template_passes():
+    write({"web.j2": pod(spec="  hostname: {{ name }}\n")})
+
+    code, output = run("scan .")
+
+    assert (code, "NOTHING READ" in output, "1 template" in output) == (0, False, True)
+    assert run("scan . --strict")[0] == 1
+
+
 def test_a_block_in_a_template_is_no_object_and_gets_no_advice_in_another_language():
     write({"web.j2": pod(spec="  resources: {{ size }}\n")})
 

@@ -94,7 +94,8 @@ class Scan:
         if is_terraform:
             texts = self._split_terraform(text, file)
         elif not named and not self._is_worth_reading(file, is_part=is_part):
-            self._skip_text(text, file)
+            if self._skip_text(text, file):
+                self.report.files += 1
             return
         else:
             texts = [SourceText(text)]
@@ -119,10 +120,12 @@ class Scan:
         if not (has_entries or is_terraform or may_configure_runners(text, file)):
             self._walker.skip_scalars(text, file)
 
-    def _skip_text(self, text: str, file: str) -> None:
-        """Account for text that is not parsed. If it is a template, check its lines."""
-        if self._walker.skip_text(text, file):
+    def _skip_text(self, text: str, file: str) -> bool:
+        """Account for text that is not parsed. If it is a template, check its lines and return True."""
+        is_template = self._walker.skip_text(text, file)
+        if is_template:
             self._add_template(SourceText(text), file)
+        return is_template
 
     def _split_terraform(self, text: str, file: str) -> list[SourceText]:
         """Return the heredocs to scan, and account for the rest of a Terraform file."""
