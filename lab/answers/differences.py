@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Container, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.answers.documents import Answer, Answers, Request, Source
 from lab.answers.outcomes import GONE, Outcome, State, list_containers
 from lab.answers.paths import ABSENT, PathDifference, compare_paths
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.rules.messages import STRICT_ERRORS
 
@@ -68,7 +68,7 @@ class Direction(enum.IntEnum):
         return cls.WORSE if new < old else cls.BETTER
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
     """A path at which two answers differ. ``file`` is the raw file of the second one."""
 

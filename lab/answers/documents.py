@@ -7,13 +7,13 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from http import HTTPStatus
 from typing import NamedTuple
 
 from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noise
 from lab.answers.outcomes import Outcome, read_outcome
 from lab.claims.judge import MALFORMED
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.stages import dry_run
 from lab.stages.common.admission import ADMISSION_PREFIX, list_reasons, list_warnings
@@ -41,7 +41,7 @@ class Request(NamedTuple):
     moment: str = ""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Answer:
     """What one version returned, without noise. ``file`` is the raw file, and may end with a line number."""
 
@@ -51,7 +51,7 @@ class Answer:
     """That of a pod."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Answers:
     """The answers of an attempt, and the raw files that should have had some but cannot be read."""
 

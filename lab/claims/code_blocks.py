@@ -5,12 +5,11 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Literal
 
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
-
-from lab.core.frozen import frozen
 
 _MARKDOWN = MarkdownIt("commonmark", {"html": False}).disable("inline")
 _YAML = re.compile(r"\W*ya?ml\b|$", re.IGNORECASE)
@@ -20,7 +19,7 @@ _STOCK_HEADINGS = ("Claims", "What is claimed, and what would disprove it")
 """The headings of the bundled CLAIM.md and of earlier releases' `lab new`, which ask no question."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class CodeBlock:
     """Text that starts at ``line``.
 

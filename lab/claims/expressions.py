@@ -14,6 +14,7 @@ import math
 import operator
 import statistics
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 import simpleeval
@@ -22,7 +23,6 @@ from lab.claims import hidden, operands
 from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
 from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart
 
@@ -87,7 +87,7 @@ def _check_node(node: ast.AST) -> None:
             raise ExpressionError(f"{name}() got an unexpected keyword argument")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
     """The value of an expression and what it read. If it is undecided, the value is None and ``reason`` says why."""
 

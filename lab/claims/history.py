@@ -7,13 +7,13 @@ import os
 import subprocess
 import tomllib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
 from lab.claims import code_blocks, language
 from lab.core.bundled import BUNDLED
-from lab.core.frozen import frozen
 from lab.core.model import Cell, UsageError
 from lab.core.texts import decode_text, read_text
 from lab.manifest.read import is_special_file
@@ -27,7 +27,7 @@ _STATE_REASONS: Mapping[State, str] = {
 }
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimFile:
     """CLAIM.md as it is on disk.
 
@@ -70,7 +70,7 @@ class ClaimFile:
         )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Revision:
     """CLAIM.md in one commit. It has no claims if the file was absent or invalid."""
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
 from lab.claims.reads import find_unknown_choices
-from lab.core.frozen import frozen
 from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
@@ -31,7 +30,7 @@ MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeE
 RAW_FILE = re.compile(r"[\w.-]+\.(json|jsonl|log|txt)")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Judged:
     """The result of judging an attempt.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import yaml
@@ -12,7 +13,6 @@ import yaml
 from lab.claims import rounding
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
 from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
-from lab.core.frozen import frozen
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
 
@@ -34,7 +34,7 @@ NOT_MEASURED = "not measured"
 NO_VALUE = "the raw output has no valid value for it"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
     """A row of a report's effects table. The expression ``show`` gives the value, and ``good`` its colour."""
 
@@ -43,7 +43,7 @@ class Effect:
     good: str | None = None
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """A claim that starts at ``line`` of CLAIM.md.
 

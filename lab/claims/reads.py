@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from lab.claims.language import Claim, list_expressions
-from lab.core.frozen import frozen
 from lab.stages.common.declarations import Choices, Each, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Read:
     """The value ``name`` of an ``owner``. ``step``, ``pod`` and ``container`` are None if they may be any."""
 
@@ -41,7 +40,7 @@ class Read:
         return self
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class _Part:
     """A record or collection of the view."""
 
@@ -49,7 +48,7 @@ class _Part:
     place: Read
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class _List:
     """A list that the claim builds."""
 

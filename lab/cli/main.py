@@ -29,6 +29,8 @@ EXIT_BROKEN_PIPE = 141
 """As after SIGPIPE, which Windows does not define."""
 GC_THRESHOLD = 500_000
 """New objects between two searches for cycles. Modules and parsed results stay alive, so a search finds little."""
+LONG_RUNNING = ("run", "bisect")
+"""These keep Python's own threshold, so that their garbage does not pile up."""
 COMMANDS = {
     "Am I affected?": {
         "scan": ("scan:scan", "Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36."),
@@ -121,9 +123,11 @@ def start(*prefix: str) -> None:
             # Windows would write redirected JSON, YAML and HTML in a legacy code page.
             is_legacy = sys.platform == "win32" and "PYTHONIOENCODING" not in os.environ
             stream.reconfigure(encoding="utf-8" if is_legacy else None, errors="replace")
-    gc.set_threshold(GC_THRESHOLD)
-    code = main([*prefix, *sys.argv[1:]])
-    # Python would search all objects for cycles before it exits, which takes a twentieth of a short scan.
+    args = [*prefix, *sys.argv[1:]]
+    if _find_subcommand(args) not in LONG_RUNNING:
+        gc.set_threshold(GC_THRESHOLD)
+    code = main(args)
+    # Python would search all objects for cycles before it exits.
     gc.freeze()
     sys.exit(code)
 

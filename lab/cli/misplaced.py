@@ -1,4 +1,4 @@
-"""Recognize a version, a report, a workload, a URL or an option in place of a path, and give the command that was meant."""
+"""Recognize something else in place of a path, such as a version or a report, and give the command that was meant."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import os
 import re
 import shlex
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.cli.commas import is_version
 from lab.cli.installed import format_program
-from lab.core.frozen import frozen
 from lab.core.model import UsageError
 from lab.manifest.owners import is_workload_resource
 
@@ -24,7 +24,7 @@ _PASTED_OPTION = re.compile(r"[\N{EN DASH}\N{EM DASH}]-?(?=[a-z]{2})")
 """Word processors and chats replace two hyphens with a dash."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CommandLine:
     """A subcommand and its arguments. ``value_options`` are all of its options that take a value."""
 
@@ -93,7 +93,8 @@ def _check_experiment(line: CommandLine) -> None:
 def _check_url(line: CommandLine) -> None:
     for position, operand in line.operands.items():
         if _URL.match(operand):
-            command = f"curl -fsSL {shlex.quote(operand)} | {format_program()} {shlex.join([line.name, '-', *line.omit([position])])}"
+            arguments = shlex.join([line.name, "-", *line.omit([position])])
+            command = f"curl -fsSL {shlex.quote(operand)} | {format_program()} {arguments}"
             raise UsageError(f"the lab does not download manifests. Clone a repository, or pipe a file:\n  {command}")
 
 

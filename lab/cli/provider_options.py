@@ -8,12 +8,11 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import fields
+from dataclasses import dataclass, fields
 from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin, get_type_hints
 
 import typer
 
-from lab.core.frozen import frozen
 from lab.core.model import UsageError
 from lab.nodes import PROVIDERS, load_provider
 from lab.nodes.contract import NodeOptions, Provider
@@ -112,7 +111,7 @@ def _declare(name: str, value_type: Any, option: Any) -> inspect.Parameter:
     return inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=annotation)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeFlags:
     """The value of `--provider`, if any, and the provider options set on the command line."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import fields
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -12,7 +12,6 @@ import typer
 from lab.cli.provider_options import NODES
 from lab.cli.result_options import JUNIT_HELP, RESULTS_HELP
 from lab.cli.setup import VERBOSE_HELP, Distro
-from lab.core.frozen import frozen
 
 # The headings in --help. The common options have none, and come first.
 MEASURE = "Presets, feature gates and upgrades"
@@ -131,7 +130,7 @@ VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help=VERBOSE_HEL
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=OUTPUT)]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Flags:
     """The values of these options."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import typer
@@ -19,7 +19,6 @@ from lab.cli.run_options import Flags
 from lab.core.bundled import BUNDLED
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import EXIT_NODE, Cell, ParseError, ResultsError, combine_exit_codes
 from lab.core.texts import read_text
 from lab.observe.starvation import Waits
@@ -46,7 +45,7 @@ FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"
 """The versions of the README's command for the bundled experiment."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunReport:
     """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped."""
 

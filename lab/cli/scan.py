@@ -98,7 +98,7 @@ def scan(
         raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     if render and not paths:
         console.warn("--render has no effect without files or directories")
-    # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
+    # Parsed objects have no cycles, so garbage collection would only take time.
     gc.disable()
     if all_namespaces:
         namespace = None

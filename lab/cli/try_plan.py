@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from lab.cli.provider_options import NodeFlags
 from lab.cli.setup import get_cache_folder, make_lab, open_releases, parse_node_memory, warn_about_real_images
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell, UsageError
 from lab.manifest.workloads import Workload
 from lab.nodes import preflight
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
     from lab.tools.tryout.sizing import Size
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TryFlags:
     """The arguments of `lab try`, except provider options."""
 

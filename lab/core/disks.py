@@ -13,10 +13,10 @@ import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import DiskFull, NodeError
 from lab.core.signals import defer_signals
 
@@ -25,7 +25,7 @@ FULL_MIB = 64
 SAMPLE_S = 0.25
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Disk:
     """The file system of a folder. ``remedy`` is the alternative to freeing space."""
 

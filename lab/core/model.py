@@ -10,8 +10,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from lab.core.frozen import frozen
-
 JSON = dict[str, Any]
 Raw = Mapping[str, str]
 """The raw output of an attempt, by file name."""
@@ -185,7 +183,7 @@ class Gate:
         return f"{self.name}={value}{suffix}"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Cell:
     """One configuration under test: a distribution, a version and feature gates.
 
@@ -295,7 +293,7 @@ class Extended(dict[str, Any]):
         return self.extras[key]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
     """One claim judged against one attempt. A ``warning`` is also the start of the ``reason``."""
 
@@ -306,7 +304,7 @@ class Judgement:
     warning: str = ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Environment:
     """The environment of an attempt. Facts that could not be read are omitted.
 
@@ -336,7 +334,7 @@ class Environment:
         return cls(must_agree=dict(data["must_agree"]), shown=dict(data["shown"]))
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Stamp:
     """The inputs of an attempt. ``inputs`` maps an input's name to its sha256 or its JSON value.
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.masks import split_at_masks
 from lab.core.old_rules import OldRule
 
@@ -18,7 +18,7 @@ ASK_IN_CONTAINER = "compare it in the container, with test or grep -q, and read 
 _BARE_MASK = re.compile(r"\*{3,}")
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class UnknownPart:
     """Unknown text of at least ``min_length`` characters. In a view, it stands for a value that is unknown as a whole.
 
@@ -106,7 +106,7 @@ def _describe_mask(sources: tuple[str, ...]) -> UnknownPart:
     return UnknownPart(f"hides {' and '.join(keys)}", min_length=1)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class TextReader:
     """Finds the unknown parts in the texts of one attempt."""
 

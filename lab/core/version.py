@@ -5,9 +5,9 @@ from __future__ import annotations
 import functools
 import math
 import re
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError, UsageError
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ def parse_minor(text: str) -> int:
 
 
 @functools.total_ordering
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Version:
     """A version such as ``v1.36.5``, ``v1.37.0-rc.1`` or ``v1.36.5+k3s1``.
 

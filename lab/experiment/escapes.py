@@ -6,11 +6,9 @@ import html
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import unquote
-
-from lab.core.frozen import frozen
 
 MAX_DECODINGS = 10
 """Every layer doubles the backslashes, so a quotation mark at this depth has more than a thousand."""
@@ -37,7 +35,7 @@ class _Edit(NamedTuple):
     source_end: int
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class DecodedText:
     """A text that results from ``edits`` of its ``source``. The text as it was written has no source."""
 

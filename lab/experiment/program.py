@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import os
+from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import UsageError, sha256_json
 from lab.manifest.read import is_special_file
 from lab.nodes.host import compute_sha256
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Program:
     """A program, with its name from ``[node]`` and its location."""
 

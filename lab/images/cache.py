@@ -8,13 +8,13 @@ import shutil
 import tarfile
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from filelock import FileLock
 
 from lab.core import disks
-from lab.core.frozen import frozen
 from lab.core.model import JSON, DiskFull, UsageError
 from lab.images import skopeo
 from lab.images.reference import Reference
@@ -28,7 +28,7 @@ BLOCK_BYTES = 4096
 USE_ARCHIVE = "name an archive with --image-archive REFERENCE=ARCHIVE (`lab try`) or in [images] (cases.toml)"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Image:
     """A cached image. ``digest`` is that of the manifest or index at its source."""
 

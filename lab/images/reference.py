@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import UsageError
 
 _COMPONENT = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
@@ -15,7 +15,7 @@ _IMAGE = re.compile(
 DEFAULT_REGISTRY = "docker.io"
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Reference:
     """A repository, including its registry, with either a tag or a digest."""
 

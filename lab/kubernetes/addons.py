@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import Cell, DiskFull, NodeError
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.download import ChecksumError
@@ -15,7 +14,7 @@ from lab.kubernetes.releases import COREDNS, KNOWN, KUBE_PROXY, Product, Release
 FOLDER = f"{PROJECT_FOLDER}/bin"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Addons:
     """The local binaries by their path on the node, or else the reason why there are none."""
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
-from lab.core.frozen import frozen
 from lab.core.model import UsageError
 from lab.kubernetes.locked_gates import check_not_locked
 
@@ -59,7 +58,7 @@ class Extend(Protocol):
         """
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
     """A running single-node cluster.
 

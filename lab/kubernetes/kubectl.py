@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import keep_end
-from lab.core.frozen import frozen
 from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
 from lab.kubernetes.responses import LOG_STATUS, Response
@@ -25,7 +25,7 @@ CLEAN_ENVIRONMENT = ("env", "-i", "KUBERC=off", "/bin/sh", "-c", 'exec "$@"', "s
 """Hides the user's kuberc, kubectl variables and proxies. env alone misreads a path that contains ``=``."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Kubectl:
     """Runs ``argv`` (such as ``k3s kubectl``) on ``host``. If ``api`` is set, common requests use it instead."""
 

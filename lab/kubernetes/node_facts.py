@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import partial
 
-from lab.core.frozen import frozen
 from lab.core.model import Missing, ParseError
 
 HEADER = "lab node-facts 1"
@@ -22,7 +22,7 @@ KERNEL_LACKS = "kernel-lacks.txt"
 KUBELET_VERSION_PATTERN = r"^Kubernetes (v\S+)$"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeFacts:
     """Facts about a node, parsed from ``text``. ``runc`` omits the build suffix; ``containerd`` keeps it."""
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 
 import trustme
 
-from lab.core.frozen import frozen
 from lab.core.model import register_secret
 
 CERTIFICATE_SUBJECTS: Mapping[str, tuple[str, str]] = {
@@ -23,7 +23,7 @@ CERTIFICATE_SUBJECTS: Mapping[str, tuple[str, str]] = {
 """Common name and organization of each certificate, which Kubernetes uses as user and group."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Pki:
     """PEM files by name: ``NAME.crt`` and ``NAME.key`` for ``ca`` and each subject, and ``sa.key`` for tokens."""
 

@@ -14,9 +14,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import CommandError, NodeError, ParseError
 from lab.kubernetes.contract import EVICTION_THRESHOLD, PROJECT_FOLDER
 from lab.kubernetes.kubectl import parse_object
@@ -36,7 +36,7 @@ SHORTAGE_S = 45.0
 """How long memory may stay short. The kubelet takes a sample every 10 to 20 seconds."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeMemorySample:
     """The kubelet's sample of the node's memory, and its threshold. Active page cache counts as used."""
 

@@ -15,6 +15,7 @@ import tarfile
 import tomllib
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 
@@ -23,7 +24,6 @@ from filelock import FileLock
 from lab import kubernetes
 from lab.core import disks
 from lab.core.files import write_atomically
-from lab.core.frozen import frozen
 from lab.core.model import VERSION_PATTERN, NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE
 from lab.kubernetes import build
@@ -39,7 +39,7 @@ KUBERNETES_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-sche
 ARCH = "linux-amd64"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Product:
     """Software whose releases are published at ``address``.
 
@@ -109,7 +109,7 @@ COREDNS = Product(
 )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Binaries:
     """A folder of binaries. ``origin`` is "artifacts", "download", "build" or "own"."""
 

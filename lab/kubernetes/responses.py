@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from http import HTTPStatus
 
 from lab.core.formatting import keep_end
-from lab.core.frozen import frozen
 from lab.core.model import CommandError
 from lab.nodes.host import Completed
 
@@ -18,7 +18,7 @@ _POST_STATUS = re.compile(r'POST"? \S+ (?:status=")?(\d{3}) ')
 _NO_VERDICT = (HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Response(Completed):
     """``status`` is None if no response has arrived."""
 

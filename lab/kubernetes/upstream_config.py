@@ -16,7 +16,7 @@ from lab.nodes.local import network
 
 CREDENTIALS = "/etc/lab"
 CONTROL_PLANE_ENVIRONMENT = {
-    # These processes are short-lived: trading memory for CPU time saves a fifth of the startup cost.
+    # These processes are short-lived, so they trade memory for a quicker start.
     "GOGC": "400",
     # They only connect to each other and to the node.
     "NO_PROXY": "*",

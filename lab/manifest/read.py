@@ -13,7 +13,6 @@ from typing import Any
 
 import yaml
 
-from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.manifest.descriptions import explain_description
 from lab.manifest.json_values import read_json, replace_lone_surrogates
@@ -93,7 +92,7 @@ class SourceText:
         return SourceText(text, self.line(line), self.exact, self.strict)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Problem:
     """A read error. It is ``harmless`` if it hides no pod, and then only reported."""
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from lab.core.frozen import frozen
 from lab.manifest.numbers import read_integer
 from lab.manifest.read import Item, KeyPath
 
@@ -44,7 +44,7 @@ class ScopeWarning(NamedTuple):
         return cls(text, obj["kind"], id(obj))
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Workload:
     """A pod spec at ``path`` in ``item``, as it was written. ``metadata`` is that of the pod or template."""
 

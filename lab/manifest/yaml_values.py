@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Generator, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 import yaml
@@ -22,7 +22,6 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
-from lab.core.frozen import frozen
 from lab.manifest.numbers import NOT_FINITE, Numeral
 
 MAX_DEPTH = 200
@@ -40,7 +39,7 @@ _FLOAT = re.compile(r"[+-]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][+-]?[0-9]+)?"
 _RESOLVED_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float", "tag:yaml.org,2002:bool")
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Element:
     """A list item with its source text, its zero-based line, and the kind that the list implies."""
 
@@ -61,7 +60,7 @@ def is_object(value: Any, kind: str | None) -> bool:
     return isinstance(value, dict) and (kind is not None or ("apiVersion" in value and "kind" in value))
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Position:
     """The zero-based lines of a key and its value. ``style`` is the scalar style, such as ``|``."""
 

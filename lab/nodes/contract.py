@@ -10,7 +10,6 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from lab.core.frozen import frozen
 from lab.core.model import DiskFull
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 
@@ -41,7 +40,7 @@ class NodeOptions:
         return {"vcpus": str(self.vcpus), "memory_class": f"{self.memory_mib} MiB", "swap": swap}
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class SchedulerTimes:
     """How long the threads of a local node have run on this machine's CPUs, and how long they have waited for one."""
 
@@ -49,7 +48,7 @@ class SchedulerTimes:
     waited_s: float
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
     """A machine reachable over SSH. If it is still booting, the first command blocks.
 
@@ -84,7 +83,7 @@ class Node:
             raise DiskFull(cause)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRecord:
     """An entry of `lab nodes`. ``state`` is for display; ``is_left_over`` means that `lab gc` deletes the node."""
 

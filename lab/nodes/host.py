@@ -15,10 +15,10 @@ import subprocess
 import tarfile
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Protocol, TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import CommandError, NodeError, WaitTimeout
 
 COMMAND_NOT_FOUND = 127
@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Command:
     """A command. ``repeatable`` allows a retry after a lost connection; ``check`` makes a non-zero exit an error."""
 
@@ -50,7 +50,7 @@ class Command:
         return shlex.join(self.argv)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Completed:
     """The result of a command. Output is decoded as UTF-8, with invalid bytes replaced and line endings preserved.
 
@@ -74,7 +74,7 @@ class Host(Protocol):
         """Run a command to completion. Raise CommandError, WaitTimeout or TransportError on failure."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Deadline:
     """A point in time that is passed down, so that nested waits cannot add up."""
 

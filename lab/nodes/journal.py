@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from lab.core.frozen import frozen
+from dataclasses import dataclass
+
 from lab.core.model import NodeFault
 from lab.nodes.host import Command, Completed, Host
 
@@ -17,7 +18,7 @@ class UnreadableJournal(NodeFault):
     """journalctl does not show the entries of a node."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class JournalPosition:
     """An entry of the journal: its cursor, and its text as :func:`read_after` would return it."""
 

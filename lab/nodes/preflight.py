@@ -5,10 +5,10 @@ from __future__ import annotations
 import platform
 import sys
 from collections.abc import Iterable
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.disks import find_existing, read_free_mib
-from lab.core.frozen import frozen
 from lab.core.model import LabError, NodeError, UsageError
 
 WITHOUT_NODES = "`lab scan`, `lab why`, `lab cure`, `lab new` and reading results"
@@ -19,7 +19,7 @@ CONTROL_PLANE_MIB = 1536
 """The memory that a local node needs on this machine in addition to its own."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Check:
     """One prerequisite. It failed if ``fix`` is not empty; ``error`` then determines the exit code of a run.
 

@@ -15,10 +15,10 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.core.frozen import frozen
 from lab.core.model import NodeError, TransportError, WaitTimeout, register_secret
 from lab.core.signals import WAKE_UP_S, compute_grace_s, wait_for_result
 from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
@@ -39,7 +39,7 @@ SSH_RETRY_DELAYS_S = (1.0, 5.0, 15.0)
 """Delays between retries of a repeatable command after a lost connection."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Address:
     """The SSH address of a node. ``identity`` and ``known_hosts`` default to the user's own.
 
@@ -79,7 +79,7 @@ class Address:
         return [*argv, f"{self.user}@{self.host}"]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class KeyPair:
     """An Ed25519 key pair in OpenSSH format. The private key is masked in all output."""
 

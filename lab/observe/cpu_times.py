@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from lab.core.frozen import frozen
+from dataclasses import dataclass
 
 TICKS = 100
 """Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
@@ -13,7 +13,7 @@ IOWAIT = 4
 STEAL = 7
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CpuTimes:
     """How all CPUs together spent a period. ``stolen_s`` is the time that a hypervisor withheld."""
 

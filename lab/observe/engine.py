@@ -6,9 +6,9 @@ import re
 import signal
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from fractions import Fraction
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError, Raw
 from lab.kubernetes.node_facts import KERNEL_LACKS, split_sections
 from lab.manifest.workloads import Object, get_mapping, list_mappings
@@ -26,7 +26,7 @@ _LISTS_CONTROLLERS = re.compile(r"\bcgroup_v1_proc=(1|y|t|on)", re.I)
 _BEFORE_SUB_PATHS = re.compile(r" v?(1\.\d+|2\.[01])\.\d")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Engine:
     """What ran a node. ``kernel_lacks`` names the features that an outdated kernel lacks."""
 

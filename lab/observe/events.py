@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import functools
 import json
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.manifest.workloads import Object, list_mappings
 from lab.rules import messages
@@ -36,7 +34,7 @@ class Hook(StrEnum):
 _FAILED_HOOKS = {"FailedPostStartHook": Hook.POST_START, "FailedPreStopHook": Hook.PRE_STOP}
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ApiEvent:
     """An Event about a pod, or about its ``container``. It stands for ``count`` repetitions, the last at ``time``."""
 
@@ -60,9 +58,8 @@ class ApiEvent:
     """Whether it stands for similar events of any container of its pod. It names the container of the first."""
 
 
-@functools.lru_cache(maxsize=1)
 def parse_api_events(text: str) -> tuple[ApiEvent, ...]:
-    """Decode a list of Events in JSON. The timeline and the parser of its stage ask for the same list in turn."""
+    """Decode a list of Events in JSON."""
     return tuple(read_event(item) for item in json.loads(text)["items"])
 
 

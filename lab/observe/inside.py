@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
@@ -18,7 +17,7 @@ INSIDE_FILE = "inside.jsonl"
 WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Sourced:
     """A value, or None if it was not read, and its ``file:line``."""
 
@@ -26,7 +25,7 @@ class Sourced:
     source: RawLine = ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Inside:
     """The values of a pod. ``env`` and ``writes`` are keyed by container."""
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 
 EVICTION_PREFIX = "Eviction manager: "
@@ -45,7 +45,7 @@ PAIR = re.compile(rf" ([\w.]+)=({VALUE})")
 POD_NAME = re.compile(r"[a-z0-9.-]+/[a-z0-9.-]+")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EvictionEvent:
     """An eviction manager log line. ``pods`` are ``namespace/name``; in a ranking, the next to be evicted is first."""
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import Raw
 from lab.core.old_rules import OldRule
 from lab.core.version import Version
@@ -36,7 +35,7 @@ up``). The ratio is unchanged, so such values are scaled back to the period that
 AdditionalFile = Sourced | dict[str, Sourced]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedCgroup:
     """A cgroup that was read at ``source``. ``more`` holds the additional files that the experiment requests."""
 
@@ -45,7 +44,7 @@ class ObservedCgroup:
     source: str = ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedContainer:
     """A container, with the ``oom_score_adj`` of each process and the highest ``oom_score``."""
 
@@ -63,7 +62,7 @@ class ObservedContainer:
         return self.oom_score_adjs[0] if len(set(self.oom_score_adjs)) == 1 else None
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedPod:
     """A pod. ``listed`` is None if the API server does not list it; ``path`` is None if it has no cgroup."""
 
@@ -112,7 +111,7 @@ class ObservedPod:
         return ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSnapshot:
     """The lab's pods and their parent slices on one node at one point in time."""
 
@@ -123,7 +122,7 @@ class NodeSnapshot:
     container_formula: str
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class _NodeOutput:
     """What the node scripts read. ``extra`` holds the additional files by cgroup and name."""
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
@@ -20,7 +19,7 @@ CONFIG_HASH = "kubernetes.io/config.hash"
 """The annotation of a mirror pod that holds the UID of its static pod."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Container:
     """A container of the spec. ``path`` leads to its status in the pod's JSON, and is empty until it has one."""
 
@@ -37,7 +36,7 @@ class Container:
         return terminated.message if terminated and self.kind == INIT else ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ListedPod:
     """A stored pod. ``uid`` is the kubelet's; ``item`` is the undecoded object."""
 
@@ -86,12 +85,6 @@ class ListedPod:
 
 def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: bool = False) -> list[ListedPod]:
     """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
-    return list(_parse_list(text, name, counts_as_written))
-
-
-@functools.lru_cache(maxsize=2)
-def _parse_list(text: str, name: str, counts_as_written: bool) -> list[ListedPod]:
-    """The timeline asks for a list again that its stage has just parsed, with at most one other in between."""
     try:
         file = JsonFile(name, text)
         items = file.document["items"]

@@ -18,8 +18,6 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from lab.core.frozen import frozen
-
 JsonPath: TypeAlias = tuple[str | int, ...]
 _DECODER = json.JSONDecoder()
 _SEPARATORS = re.compile(r"[\s,:]*")
@@ -80,7 +78,7 @@ class JsonFile:
         return match.end() if match else offset
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class JsonField:
     """A value in a JSON file."""
 

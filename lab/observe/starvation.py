@@ -17,10 +17,9 @@ import enum
 import itertools
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
-from lab.core.frozen import frozen
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
 from lab.observe.cpu_times import subtract_cpu_times
@@ -61,7 +60,7 @@ class Bottleneck(enum.Enum):
     """Nobody knows: samples are missing."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Starvation:
     """The evidence that a node was starved, or that ``unsampled_s`` of the period could hide it.
 
@@ -139,7 +138,7 @@ def to_unknown_part(starvation: Starvation | None) -> UnknownPart | None:
     return UnknownPart(f"is not known, because {starvation.describe()}", starvation.advise())
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class _Span:
     """The time between two samples. ``other_s`` is the CPU time of other work, without this machine's steal time."""
 
@@ -151,7 +150,7 @@ class _Span:
     stolen_s: float = 0.0
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Waits:
     """Who waited for a CPU during an attempt, and when. Times are on the node's clock; ``pods`` are by UID.
 

@@ -14,7 +14,6 @@ from typing import NamedTuple
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.formatting import count
-from lab.core.frozen import frozen
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
@@ -44,7 +43,7 @@ class Remark(NamedTuple):
     text: str
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EffectRow:
     """An effect's text for each cell, and whether it is good (None if neutral)."""
 

@@ -6,14 +6,13 @@ Each side is a set of stored attempts or a TOML file of published values, like `
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
 from lab.answers.differences import Difference, Direction, Impact, compare_answers, pair_answers
 from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.experiment import NODE, Experiment
 from lab.report.cell_pairs import (
@@ -38,7 +37,7 @@ FindSubject = Callable[[str], Subject]
 """Returns the pod with a name, or the node for an empty one."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EffectPair:
     """One effect on both sides."""
 
@@ -71,7 +70,7 @@ class _Values(NamedTuple):
     repetitions: int
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ComparedAnswers:
     """The whole answers of one stage on a pair of cells: how many were compared, and their differences."""
 
@@ -93,7 +92,7 @@ class ComparedAnswers:
         return len({entry.request for entry in differences if not entry.is_timed or entry.impact is not Impact.REPORT})
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Diff:
     """The result of a comparison. ``rows`` has the values that the stages declare."""
 

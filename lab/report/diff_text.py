@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.formatting import count, group_pairs
-from lab.core.frozen import frozen
 from lab.core.markdown import escape, protect, strip_markup, table
 from lab.core.texts import printable
 from lab.report.changes.entries import Entry, list_entries
@@ -20,7 +20,7 @@ from lab.report.versions import REFERENCE
 MAX_PODS = 8
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DiffText:
     """``effects`` is a Markdown table, which stands between the ``opening`` and the other lines."""
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from statistics import median
 from typing import Any
 
 from lab.claims.expressions import evaluate_expression
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
-from lab.core.frozen import frozen
 from lab.core.model import Cell
 from lab.report import article, article_values
 from lab.report.analysis import Analysis, EffectRow
@@ -37,7 +36,7 @@ TIME_QUANTITY = "evicted after"
 LAST_POD = "evict-gua-emp"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
     """What the lab and the article found for a cell. ``agrees`` is None unless both have a value."""
 
@@ -47,7 +46,7 @@ class Outcome:
     agrees: bool | None = None
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
     """A row with an outcome for each cell. It has a ``topic`` if the article has a value for any of them."""
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import chain
 
 from lab.core.formatting import group_pairs
-from lab.core.frozen import frozen
 from lab.report.analysis import PLACEHOLDER
 from lab.stages.common.tables import Entry
 
@@ -21,7 +20,7 @@ VALUE_CHARS = 10
 """Row names and values of up to these lengths get room for one line. Longer ones may wrap between words."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Column:
     """The entries of versions that agree, by row. ``versions`` is empty if they are all versions of the grid."""
 
@@ -35,7 +34,7 @@ class Column:
         return "\n".join(line for line in (self.title, self.versions) if line)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Grid:
     """A table of several versions. ``index`` has the headers of the row names.
 

@@ -12,7 +12,6 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.core.frozen import frozen
 from lab.report import article, article_remarks, findings, grids, pictures, pivot, runs, summary, versions
 from lab.report.analysis import Analysis, format_value
 from lab.report.frames import list_values
@@ -25,7 +24,7 @@ PLAIN_SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "
 MARKDOWN = MarkdownIt("commonmark", {"html": False}).enable("table")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LinkedValue:
     """A value in a table, with the anchor of its line of raw output (empty if there is none)."""
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
 
@@ -16,7 +16,7 @@ Key = tuple[str, str, str]
 Points = Mapping[Key, Sequence[Point]]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Published:
     """The values of a publication by cell. ``inputs`` are its environment facts and parameters."""
 

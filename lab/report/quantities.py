@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from statistics import median
 
 from lab.answers.differences import CLASS_SUBJECT, Difference, Direction, Impact
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.report.analysis import format_value
 from lab.report.published import Key, Point, parse_point
@@ -22,7 +21,7 @@ SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Quantity:
     """One quantity on both sides. ``change`` is ``same``, ``slight``, ``changed``, or ``missing`` on one side."""
 

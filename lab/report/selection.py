@@ -7,11 +7,10 @@ and the reference form separate groups, so no headline, count or range of values
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 
 from lab.core.formatting import count, group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import Cell, ResultsError
 from lab.experiment import Experiment
 from lab.results.choice import (
@@ -32,7 +31,7 @@ from lab.results.reading import Reading
 from lab.results.store import QUICK_RUN, Attempt
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StageTable:
     """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
 
@@ -89,7 +88,7 @@ class StageTable:
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
     """Results of one environment, which ``facts`` defines: either the user's or the reference.
 
@@ -153,7 +152,7 @@ class Group:
         return sorted(by_name.values(), key=get_sort_key)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
     """The selected attempts, grouped by environment: the user's first, then the current ones, then the newest.
 

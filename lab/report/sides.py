@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.core.frozen import frozen
 from lab.core.model import Cell
 from lab.observe.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
@@ -42,7 +41,7 @@ class Description(NamedTuple):
     owner: str = ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CellResults:
     """One side's data points, units and effects for a cell."""
 
@@ -72,7 +71,7 @@ class CellResults:
         )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Side:
     """One side of a diff. ``inputs`` are its environment facts and parameters, by the names of a published file."""
 

@@ -6,11 +6,10 @@ import os
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment import Experiment, dry_runs
@@ -19,7 +18,7 @@ from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Subject:
     """``manifest`` is what was sent, if that is known. ``locate`` returns the line of one of its fields."""
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from itertools import zip_longest
 
 from lab import __version__
-from lab.core.frozen import frozen
 from lab.core.model import sha256_json, sha256_text
 from lab.report import summary, summary_tables
 from lab.report.analysis import Analysis
@@ -21,7 +21,7 @@ _MARKER = re.compile(r"\n<!-- node lab (?P<release>\S+), results (?P<results>\w+
 _DIGEST_CHARS = 16
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
     """The result of a check. ``text`` continues a sentence that starts with the file's name."""
 

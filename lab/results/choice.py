@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from lab.core.formatting import group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
@@ -37,7 +37,7 @@ class MixedInputsError(ResultsError):
         self.tables = tables
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Choice(Generic[Stored]):
     """Every attempt is in one of these. ``chosen`` is in the order of :func:`rank`.
 

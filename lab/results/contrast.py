@@ -11,9 +11,8 @@ local node and one of a busy droplet, it could have:
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 
-from lab.core.frozen import frozen
 from lab.experiment import Experiment
 from lab.results.identity import node_setup
 from lab.results.identity.compare import compare
@@ -31,7 +30,7 @@ MAX_VALUE_CHARS = 40
 NOT_RECORDED = "not recorded"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Contrast:
     """What differs between attempts, and what disturbed them, in words."""
 

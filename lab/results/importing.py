@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from lab.claims import history, ranges
-from lab.core.frozen import frozen
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
 from lab.results.store import QUICK_RUN, Attempt, Store
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
     """An attempt of another folder, with the validity that it has here. It ``is_new`` unless the store has it."""
 
@@ -21,7 +20,7 @@ class Offer:
     is_new: bool
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Tally:
     """What becomes of some offers. Each is counted once; ``exclusions`` has their numbers by reason."""
 

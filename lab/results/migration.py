@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.claims import history
 from lab.core.files import write_atomically
-from lab.core.frozen import frozen
 from lab.core.model import ResultsError
 from lab.results import reference
 from lab.results.store import SUMS, Attempt, format_json, hash_file
@@ -29,7 +29,7 @@ _LATE = (
 """Reasons in format 1 verdicts that `lab judge` stored for claims newer than the attempt."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class PriorClaims:
     """The claims that existed when an attempt started. If ``assumed``, they are merely the oldest known claims."""
 

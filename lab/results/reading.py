@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import fields
+from dataclasses import dataclass, fields
 from operator import attrgetter
 from typing import Any
 
 from lab.claims import history, ranges
 from lab.claims.judge import add_warning, judge
-from lab.core.frozen import frozen
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
 from lab.observe.steal_advice import PROVIDER
@@ -19,7 +18,7 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
     """A warning for the claims on the value ``name``, if the ``aspect`` of their verdicts depends on an old rule."""
 
@@ -62,7 +61,7 @@ _CAVEATS = (
 )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Attempt):
     """An attempt with the fields of :class:`lab.claims.judge.Judged`."""
 

@@ -26,13 +26,13 @@ import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self
 
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
 from lab.results import reference
 
@@ -46,7 +46,7 @@ _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
     """A sealed attempt with verified checksums. Times are ISO 8601, UTC."""
 

@@ -10,8 +10,8 @@ import enum
 import math
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 
 Files = Mapping[str, int | str | None]
@@ -59,7 +59,7 @@ GUARANTEED_OOM_SCORE_ADJ = -997
 BEST_EFFORT_OOM_SCORE_ADJ = 1000
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WeightFormula:
     """A named conversion of CPU shares to ``cpu.weight``."""
 

@@ -14,11 +14,10 @@ import enum
 import functools
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any, Literal
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
 
@@ -39,7 +38,7 @@ class PodLevelDefaults(enum.Enum):
     AT_CREATE_WITHOUT_ZEROS = "the same, but a container's CPU or memory limit of 0 counts as unset: since 1.38"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Requirements:
     """Requests and limits of a container or pod, in cores and bytes. A zero quantity differs from an absent one."""
 
@@ -47,7 +46,7 @@ class Requirements:
     limits: ResourceList
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodResources:
     """The inputs of QoS classification. Ephemeral containers cannot have resources and are omitted.
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
@@ -23,7 +22,7 @@ Key = tuple[str, str]
 """A container (empty for the pod itself) and a file."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRules:
     """The properties of a node that affect the cgroup values of its pods.
 
@@ -42,7 +41,7 @@ class NodeRules:
         return self.kubelet_minor >= 32
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Branch:
     """A container in a :class:`PodTree`."""
 
@@ -51,7 +50,7 @@ class Branch:
     files: Files
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodTree:
     """The cgroups of a pod, computed or read. ``parent`` is the slice of its class, empty for none."""
 

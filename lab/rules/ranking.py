@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import Missing, UsageError
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 
@@ -19,7 +19,7 @@ Groups = tuple[frozenset[str], ...]
 _CLASS_ORDER = {BEST_EFFORT: 0, BURSTABLE: 1, GUARANTEED: 2}
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RankedPod:
     """The inputs of the ranking. ``qos`` is the stored ``status.qosClass``; ``usage_bytes`` is the working set."""
 
@@ -35,7 +35,7 @@ class RankedPod:
         return self.usage_bytes - self.memory_request_bytes
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Model:
     """A named ranking. It applies only to pods that differ in every field of ``varies``."""
 

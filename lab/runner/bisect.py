@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import VERSION_PATTERN, UsageError, Verdict
 from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
 from lab.kubernetes.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
@@ -16,7 +16,7 @@ _ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-lin
 """The name of a multi-call binary of Kubernetes or k3s, or of a folder with its components."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VerdictChange:
     """Two releases with different verdicts. Those ``between`` them could not be judged and may contain the change."""
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import platform
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from decimal import Decimal
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import Cell, UsageError, sha256_json
 from lab.kubernetes import distro
 from lab.runner.lab import Lab
@@ -20,7 +19,7 @@ REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}
 MACHINE_ID = Path("/etc/machine-id")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Estimate:
     """Expected duration and cost. ``hourly_price`` is per node, in US dollars; 0 for free nodes."""
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.claims import history
-from lab.core.frozen import frozen
 from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
 from lab.experiment import Experiment
@@ -28,7 +27,7 @@ from lab.stages.common.quiet import WaitBudget
 from lab.stages.common.real_images import mask_text
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Lab:
     """The experiment and the services needed to measure it."""
 

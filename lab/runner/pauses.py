@@ -5,10 +5,9 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
-from lab.core.frozen import frozen
 from lab.kubernetes.contract import Cluster
 
 THRESHOLD_S = 5.0
@@ -18,7 +17,7 @@ MOST_DRIFT = 0.1
 """How much of its time a fast monotonic clock can have gained. Under WSL 2, it runs up to 7 % fast."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Pause:
     """A time in which something stood still. ``noticed`` is in ISO 8601, UTC."""
 

@@ -5,16 +5,15 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import Cell
 from lab.images.reference import Reference
 from lab.stages.common.contract import Options, Stage
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
     """The cells and stages to measure, and how to run them. With ``cpu_sets``, each node is confined to one."""
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 import os
 import traceback
 from collections.abc import Callable, Collection
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from multiprocessing import connection
 
 from lab.core.children import Child
 from lab.core.files import explain_os_error
-from lab.core.frozen import frozen
 from lab.core.model import (
     EXIT_BUG,
     EXIT_OK,
@@ -30,7 +29,7 @@ from lab.runner.lifecycle import measure_cell
 from lab.runner.plan import Plan
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class CellExit:
     """How the process of a cell ended."""
 

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from functools import partial
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_pods
@@ -54,7 +53,7 @@ def collect(ctx: StageContext) -> None:
         ctx.save(FILE, "".join(lines))
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DryRun:
     """The response to one pod: its QoS class if it was accepted, and otherwise the ``message``."""
 

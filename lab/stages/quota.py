@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError, Raw
 from lab.experiment import Experiment
 from lab.nodes.host import Deadline
@@ -69,7 +69,7 @@ def _wait_for_quota(ctx: StageContext) -> None:
     poll(ctx, "the quota's status", probe, Deadline.after(60))
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Response:
     """A response of the API server. ``meaning`` is ``admitted``, ``refused`` (by this quota) or None."""
 
@@ -77,7 +77,7 @@ class Response:
     message: str
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAdmission:
     """The responses for one pod, and whether the pod was stored."""
 
@@ -96,7 +96,7 @@ class QuotaAdmission:
         return meaning
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Answers:
     """The admission results by pod name."""
 

@@ -17,7 +17,6 @@ from pathlib import Path
 
 from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
-from lab.core.frozen import frozen
 from lab.report import diff
 from lab.report.published import Key
 from lab.report.quantities import Quantity, add_measurement
@@ -32,7 +31,7 @@ MEASUREMENTS = 5
 measurements, and once in 512 pairs of five. The shipped experiments have about ten values that races decide."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
     """A value or a path in the answers that differs from the earlier release. ``attempt`` is of the new version."""
 
@@ -59,7 +58,7 @@ class Change:
         return self.pair.before.cell, self.pair.now.cell, quantity.subject, tuple(sides)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Gap:
     """A stage of an experiment whose values have no answer."""
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from lab.claims import language
 from lab.claims.language import Claim
-from lab.core.frozen import frozen
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
 from lab.results.choice import choose
@@ -20,7 +19,7 @@ from lab.results.store import Attempt
 from lab.upgrade.jobs import Job
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Measured:
     """The verdict of a claim in an attempt. It is None if the claim does not apply to that version."""
 
@@ -34,7 +33,7 @@ class Measured:
         return os.path.relpath(self.attempt.path)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ComparedClaim:
     """A claim on the version of a job, and on the earlier release. None means that there is no such attempt."""
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum
 from pathlib import Path
 
 from lab.claims import language
-from lab.core.frozen import frozen
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.results.cached import CachedStores
 from lab.results.choice import choose
@@ -38,7 +37,7 @@ class Purpose(Enum):
     REPETITION = " (repetition {number})"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
     """One experiment on one version. ``plan`` has the stages about which it claims something there."""
 
@@ -127,7 +126,7 @@ class Job:
         return len(cores.divide(cores.list_cores(), node.cpus, fitting, keeps_spare=False)) or 1
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Skipped:
     """An experiment that cannot run on a version. Its ``exit_code`` is 0 unless something is wrong with it."""
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.core.version import RELEASE, Version, rank_version
 from lab.kubernetes.releases import KNOWN
@@ -17,7 +16,7 @@ REPETITIONS = Path("build/experiments/repetitions")
 """Among an experiment's own results, a repetition would replace the attempt that it checks, and its verdicts."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Pair:
     """One experiment on two versions."""
 

@@ -26,3 +26,9 @@ def test_version_components():
     assert Version.parse("v1.36.5+k3s1").plain == "v1.36.5"
     with pytest.raises(ParseError, match="latest"):
         Version.parse("latest")
+
+
+def test_a_parsed_version_cannot_be_changed():
+    """Parsed versions are cached, so a change would reach every later caller."""
+    with pytest.raises(AttributeError):
+        Version.parse("v1.37.1").minor = 99

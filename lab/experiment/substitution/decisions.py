@@ -9,13 +9,13 @@ A row *decides* a value if the value may be different without that row. For exam
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.manifest.workloads import get_mapping, list_mappings
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
     """Values that a row decides. ``action`` follows the words "the lab".
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
@@ -18,7 +17,7 @@ _RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid
 """The domains that RFC 2606 reserves for examples."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SubstitutionEffect:
     """What a row did to a pod: the fields, volumes or hosts that it reports, and the containers that notice."""
 
@@ -31,7 +30,7 @@ class SubstitutionEffect:
         return self.containers is None or container in self.containers
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EditedPod:
     """The spec of the dry run, the spec that runs, and the effect of each applied row by its ID.
 

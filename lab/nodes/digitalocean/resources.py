@@ -6,11 +6,11 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
-from lab.core.frozen import frozen
 from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal
 from lab.nodes.digitalocean.api import UNPROCESSABLE, ApiError, Client
 from lab.nodes.host import Deadline, wait_until
@@ -25,7 +25,7 @@ DELETE_S = 300.0
 POLL_S = 3.0
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ResourceKind:
     """A resource type. ``entry`` and ``entries`` are the response fields for one resource and for a list."""
 

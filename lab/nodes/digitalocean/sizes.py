@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.nodes.contract import NodeOptions
 
@@ -24,7 +24,7 @@ def suggest_size(memory_mib: int) -> str:
     return f"a `--size` with at least {memory_mib} MiB of memory"
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Catalog:
     """The sizes that the API lists for an account, and what a run requires."""
 

@@ -8,10 +8,10 @@ import shlex
 import tarfile
 import tempfile
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.disks import Disk
-from lab.core.frozen import frozen
 from lab.nodes import artifacts, integrity
 from lab.nodes.host import compute_sha256
 from lab.nodes.local.debian import APT_TOOLS, SUITE, run_tool, run_with_source
@@ -30,7 +30,7 @@ BUILD_TOOLS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", **APT_TOOLS}
 ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeImage:
     """A folder with the read-only ``disk.raw``, its list of ``packages``, and ``vmlinuz`` and ``initrd`` for QEMU."""
 

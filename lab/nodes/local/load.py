@@ -7,9 +7,9 @@ import time
 from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.frozen import frozen
 from lab.core.texts import printable
 
 LEAST_NAMED_CORES = 0.05
@@ -39,7 +39,7 @@ def count_free_cores(vcpus: int) -> int:
     return max(0, len(os.sched_getaffinity(0)) - vcpus)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class BusyProcess:
     """A process of this machine, and the cores that it uses."""
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 import enum
 import re
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.answers.differences import OUTCOME, WARNINGS, Difference, Direction, Impact
 from lab.answers.documents import Source
 from lab.answers.paths import MISSING, Member, PathDifference, Steps, compare_paths, follow, format_steps
-from lab.core.frozen import frozen
 from lab.manifest.read import KeyPath
 from lab.report.published import Point
 from lab.report.quantities import Quantity
@@ -47,7 +46,7 @@ _MENTION = re.compile(r'(?<=unknown field ")[^"]+|^spec\.\S+')
 _STEP = re.compile(r"\[(?P<index>\d+)\]|\[(?P<key>[^]]*)\]|(?P<field>\w+)")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
     """A changed quantity, or one of the reasons or fields in it.
 

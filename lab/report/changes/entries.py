@@ -7,11 +7,11 @@ falls has another. If a pod also gets another class, its weight is listed under 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass
 from statistics import median
 
 from lab.answers.differences import CLASS_SUBJECT, OUTCOME, Direction
 from lab.core.formatting import group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.report.changes.effects import Change, Effect, split_quantity
 from lab.report.published import Point
@@ -35,7 +35,7 @@ _RESTATED = {
 _BY_TOPIC_ALONE = (Effect.WARNED, Effect.DROPPED, Effect.KEPT)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
     """Changes with the same effect, topic and direction.
 

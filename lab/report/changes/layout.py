@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.answers.differences import LEARNT_FIELD, OUTCOME
 from lab.answers.paths import ABSENT
 from lab.core.formatting import count, group_pairs
-from lab.core.frozen import frozen
 from lab.core.markdown import escape_block_start, escape_literal
 from lab.core.texts import printable
 from lab.report.changes.effects import Change, Effect
@@ -66,7 +65,7 @@ class Line(NamedTuple):
     is_worse: bool = False
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
     """How a command lists its entries."""
 

@@ -42,10 +42,9 @@ that the file is unchanged, so :func:`compare` lists the manifest under ``releas
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import Stamp
 from lab.results.identity import node_setup
 from lab.results.identity.node_setup import NodeSetup
@@ -58,7 +57,7 @@ SETTING_PREFIXES = ("stages/", "cases/")
 LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
     """What a stored or planned attempt measures. ``inputs`` are the user's, as this release would stamp them.
 
@@ -80,7 +79,7 @@ class Identity:
     """Why the experiment's files cannot be compared with the attempt. It may or may not be current."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
     """The names of what differs between two attempts. They may share a table only if all are empty."""
 

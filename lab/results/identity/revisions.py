@@ -8,9 +8,9 @@ An attempt of a revision that is newer than this release is always set apart.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from functools import cache
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Stamp
 from lab.experiment import Experiment, dry_runs
 from lab.experiment.schema import to_tuple
@@ -26,7 +26,7 @@ REVISION = "revision"
 """The key in an attempt's ``extra`` of the revision that measured it."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
     """A change that ``revision`` introduced. ``before`` says what earlier revisions did."""
 

@@ -6,11 +6,10 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from http import HTTPStatus
 from typing import TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
@@ -266,7 +265,7 @@ def list_warnings(text: str) -> list[str]:
     return [line.removeprefix(WARNING_PREFIX) for line in text.splitlines() if line.startswith(WARNING_PREFIX)]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Admission:
     """The stored dry run of an original pod. ``qos`` is None if it was rejected."""
 

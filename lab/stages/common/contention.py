@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.nodes.contract import Node
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.tables import format_range
@@ -21,7 +21,7 @@ NEIGHBOURS = 2
 """The minimum number of busy processes in the neighbour; it runs one per CPU."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MachineLoad:
     """The load on this machine during a window, in cores.
 

@@ -7,12 +7,11 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
 import yaml
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
@@ -68,7 +67,7 @@ done
 """The lab's containers ignore SIGTERM, and the kubelet waits at least two seconds before it sends SIGKILL."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RunningPod:
     """A running pod. ``container_id`` is that of its first container."""
 
@@ -77,7 +76,7 @@ class RunningPod:
     container_id: str
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StageContext:
     """One attempt of a stage on a cluster.
 

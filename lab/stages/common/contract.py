@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Generic, Literal
 
 from typing_extensions import TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
 ObservationT = TypeVar("ObservationT", default=Any)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
     """The flags from which stages derive their sampling parameters."""
 
@@ -36,7 +35,7 @@ class Options:
     order: Literal["alternate", "random"] = "alternate"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
     """The input of ``Stage.validate``. ``expressions`` are from the stage's claims; ``node`` is None unless local."""
 
@@ -62,7 +61,7 @@ class Disturbance(Generic[ObservationT]):
     """Whether every verdict gets the warning."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Stage(Generic[ObservationT]):
     """One kind of measurement.
 

@@ -37,7 +37,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
@@ -54,7 +53,7 @@ NONE = "none"
 """The exported text of what is known to be empty. An empty cell is a missing value."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Each:
     """A mapping whose keys are ``names`` of some ``kind``, or a list if that is empty. None allows any key."""
 
@@ -63,7 +62,7 @@ class Each:
     names: Sequence[str] | None = None
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Choices:
     """A list whose items are among the ``names`` of some ``kind``. A claim may compare them with no other text."""
 
@@ -79,7 +78,7 @@ class RecordShape(dict[str, "Shape"]):
         self.extras: set[str] = set()
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
     """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
 
@@ -105,7 +104,7 @@ NOT_COMPARED = Rule(is_compared=False)
 """For what differs between any two runs, is not measured, or only summarises values that are compared."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Value:
     """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is its raw line.
 
@@ -137,7 +136,7 @@ class Value:
         return _join_words(self.owner, self.label)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
     """Where the values of a record belong. Their quantities start with ``step`` and ``title``.
 
@@ -244,7 +243,7 @@ class Record(Generic[T]):
         return shape
 
 
-@frozen()
+@dataclass(frozen=True)
 class Field(Declaration[T]):
     """A value. Claims read it as ``name``; without a name it is only exported.
 
@@ -330,7 +329,7 @@ class Field(Declaration[T]):
         return place.title, self.name if self.quantity is None else self.quantity
 
 
-@frozen()
+@dataclass(frozen=True)
 class FieldPerKey(Declaration[T]):
     """Values whose names depend on the experiment or the node. ``kind`` selects the names that claims may use."""
 
@@ -353,7 +352,7 @@ class FieldPerKey(Declaration[T]):
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
-@frozen()
+@dataclass(frozen=True)
 class Include(Declaration[T]):
     """The values of another record, as if they were declared here. All are missing if ``select`` returns None."""
 
@@ -380,7 +379,7 @@ class Include(Declaration[T]):
         return self.record.describe(keys)
 
 
-@frozen()
+@dataclass(frozen=True)
 class Nested(Declaration[T]):
     """Another record under a name."""
 
@@ -401,7 +400,7 @@ class Nested(Declaration[T]):
         return {self.name: self.record.describe(keys)}
 
 
-@frozen()
+@dataclass(frozen=True)
 class Collection(Declaration[T]):
     """Records by key, such as the pods by name. Without a ``name`` they are only exported.
 
@@ -444,7 +443,7 @@ class Collection(Declaration[T]):
         return {key: self.record.build_view(member) for key, member in members.items()}
 
 
-@frozen()
+@dataclass(frozen=True)
 class Alias(Declaration[T]):
     """Another way for claims to read values that have their rows elsewhere."""
 

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.observe.inside import Sourced
 from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
 from lab.observe.raw_lines import RawLine
@@ -36,7 +35,7 @@ OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
 COUNTER = Rule(is_sampled=True, is_cumulative=True)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Cgroup:
     """A cgroup. ``find_report`` locates the values that a container reported itself, because its cgroup is gone."""
 
@@ -48,7 +47,7 @@ class Cgroup:
         return self.observed.source or self.find_report()
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class PodContainer:
     """A container with its pod."""
 

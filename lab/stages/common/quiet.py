@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import time
 from collections.abc import Callable, Sequence
 
@@ -22,9 +23,6 @@ class WaitBudget:
     """The time that a run may still lose. If it ``is_shared``, forked processes that wait together pay once."""
 
     def __init__(self, seconds: float = BUDGET_S, *, is_shared: bool = False) -> None:
-        # Reading results does not need it.
-        import multiprocessing
-
         self.total_s = seconds
         # The remaining seconds, and the time until which they have been charged.
         state = [seconds, 0.0]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
+from dataclasses import dataclass
 
 from lab.core.formatting import count
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.rules.rollout import compute_bounds
 
@@ -18,7 +18,7 @@ _CLAIM_RESOURCES = ("requests.storage", "persistentvolumeclaims")
 _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
     """A ResourceQuota after all replicas were submitted. ``used`` has only the resources that were counted."""
 
@@ -41,7 +41,7 @@ def _is_counted(resource: str, used: str) -> bool:
     return resource in _POD_RESOURCES or resource.startswith(_POD_PREFIXES)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class RolloutResult:
     """How the rollout of a Deployment fares under the quotas."""
 
@@ -49,7 +49,7 @@ class RolloutResult:
     is_stuck: bool = False
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaNamespace:
     """A namespace with quotas, the pods that it judged, and a remark on the rollout of each Deployment among them."""
 

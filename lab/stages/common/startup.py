@@ -6,8 +6,8 @@ import enum
 import re
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
@@ -50,7 +50,7 @@ class StuckCause(enum.Enum):
     RESIZE = enum.auto()
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Stuck:
     """Why a pod does not run. ``reason`` and ``message`` are those of Kubernetes; ``text`` is only for people."""
 

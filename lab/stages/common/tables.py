@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Literal
-
-from lab.core.frozen import frozen
 
 Labels = Mapping[str, str]
 """Display labels by pod name, in display order."""
@@ -19,7 +18,7 @@ UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Measurement:
     """A number that varies between runs. Versions within ``tolerance`` of each other are shown as one range."""
 
@@ -34,7 +33,7 @@ class Measurement:
         return f"{text} {self.unit}".strip()
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Entry:
     """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
 
@@ -72,7 +71,7 @@ class Entry:
         return self.measurement.unit == other.measurement.unit and distance <= tolerance
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Table:
     """One version's share of a table. ``index`` has the headers of the entries' ``row``.
 

@@ -6,9 +6,9 @@ import json
 import re
 import statistics
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
@@ -17,7 +17,7 @@ from lab.stages.common.tables import format_range
 from lab.stages.cpu.window import WindowUsage, parse_window
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
     """One try of a pod in a pair. ``number`` is None if it never ran, and ``usage`` if its output is unreadable."""
 
@@ -29,7 +29,7 @@ class Window:
     problems: tuple[str, ...]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
     """All windows. ``turns`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
 
@@ -102,7 +102,7 @@ def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
     return dict(sorted((int(match[2]), match[1]) for match in matches))
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ValidWindow:
     """A valid window, with the cores that the pod received and the source line of that value."""
 

@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
@@ -63,7 +62,7 @@ class Validity(enum.Enum):
     INVALID = enum.auto()
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class WindowResult:
     """The validity of a window, the reasons against it, and the steal time of a valid one."""
 

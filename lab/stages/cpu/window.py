@@ -6,10 +6,9 @@ import itertools
 import json
 import statistics
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.lines import Record, filter_by_kind, parse_records
@@ -42,7 +41,7 @@ STEAL_DIFFERENCE = "max_steal_difference"
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WindowUsage:
     """The measurements of a window. ``cores`` maps cgroups to their usage, or to None if a counter is missing.
 

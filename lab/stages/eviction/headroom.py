@@ -6,8 +6,8 @@ The kubelet's ``availableBytes`` decides. Unlike MemAvailable, it counts active 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, CommandError, NodeError, ParseError, WaitTimeout
 from lab.kubernetes import pressure
 from lab.kubernetes.readback import query_kubelet
@@ -20,7 +20,7 @@ SAMPLE_S = 45.0
 """The time limit for a new sample of the node's memory. The kubelet takes one every 10 to 20 seconds."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Headroom:
     """The kubelet's sample of the node's memory before the pods start, and what they will need of it."""
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import Raw
 from lab.stages.eviction.repetition import Repetition, parse_repetition, shorten_names
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Evictions:
     """All repetitions. ``pods`` maps pod names to the short names used in orders."""
 

@@ -7,10 +7,10 @@ import itertools
 import re
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import Missing, Raw, UsageError
 from lab.experiment import NAMESPACE
 from lab.observe.kubelet_log import EvictionEvent, parse_events
@@ -78,7 +78,7 @@ def compute_request_bytes(spec: Mapping[str, Any]) -> int:
 PARTS = ("working-sets.jsonl", "pods-before.json", "hog.jsonl", "kubelet.log", "kernel.log")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Evicted:
     """An eviction in the kubelet log, ``after_s`` after the hog started, with the last reported available memory."""
 
@@ -89,7 +89,7 @@ class Evicted:
     line: int
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Repetition:
     """One repetition, with pods under their short names. Unknown values are None, and ``problems`` explains them.
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from lab.core.frozen import frozen
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
@@ -19,7 +18,7 @@ from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Evicted, Repetition
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Victim:
     """A pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
 

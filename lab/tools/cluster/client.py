@@ -8,10 +8,10 @@ import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError, UsageError
 from lab.core.version import parse_minor
 from lab.manifest.read import Item, Problem
@@ -44,7 +44,7 @@ class KubectlError(Exception):
     """A kubectl request failed."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeInfo:
     """A node's capacity, kubelet version and container runtime."""
 

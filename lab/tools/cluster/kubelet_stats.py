@@ -7,10 +7,9 @@ import math
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.rules.cgroups import CPU_MAX, MAX_SHARES, MEMORY_MAX, MIN_SHARES, WEIGHT, Files
 
@@ -19,7 +18,7 @@ _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _SHARES = "spec_cpu_shares"
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Throttling:
     """CPU throttling since a cgroup was created. ``periods`` counts those in which it ran."""
 
@@ -28,7 +27,7 @@ class Throttling:
     throttled_seconds: float | None
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class CadvisorCgroup:
     """A cgroup as cAdvisor reports it."""
 

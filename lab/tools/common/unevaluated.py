@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from lab.core.formatting import count, group_pairs, wrap
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
@@ -69,7 +68,7 @@ INSTALLATIONS = {
 }
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Unevaluated:
     """A directory, file or object, and the command that gives the answer for it, if there is one."""
 

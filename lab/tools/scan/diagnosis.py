@@ -8,10 +8,9 @@ affected if its stored class differs from the one that 1.37 computes.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
@@ -72,7 +71,7 @@ class SourceLine(NamedTuple):
         return printable(f"{location} ({self.member})" if self.member else location)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ScanDiagnosis:
     """The result for one pod spec, template or runner configuration.
 

@@ -10,11 +10,11 @@ ranking does not use it.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
 from lab.core.formatting import format_mib
-from lab.core.frozen import frozen
 from lab.core.model import LabError
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, CPU_MAX, GUARANTEED, MEMORY_MAX, WEIGHT, Files
@@ -46,7 +46,7 @@ BEST_EFFORT_EFFECTS = (
 """The effects on a pod of ordinary priority whose requests are not known, such as that of a CI job or a template."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Priority:
     """A pod's priority and tolerations. ``preempted_by`` describes the pods that can preempt it, if any."""
 

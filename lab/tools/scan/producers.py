@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from lab.core.frozen import frozen
+from dataclasses import dataclass
+
 from lab.core.texts import printable
 from lab.manifest.workloads import Workload, get_mapping
 from lab.tools.scan.gitlab.version import find_job_version
@@ -38,7 +39,7 @@ _LABELS: tuple[tuple[str, str, str], ...] = (
 )
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Producer:
     """A tool that creates pods. ``detail`` is a name or version, ``where`` the place to change the pod."""
 

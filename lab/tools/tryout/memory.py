@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import MIB, format_size
-from lab.core.frozen import frozen
 from lab.observe.lines import filter_by_kind, parse_records
 
 LEAST_SAMPLES = 6
@@ -19,7 +18,7 @@ STALL_SHARE = 0.2
 """The share of that time for which it may wait for memory."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
     """One reading of a cgroup; see node-scripts/pod_memory.py. A pod has no ``instance``."""
 
@@ -35,7 +34,7 @@ class Sample:
     """What the files of a pod take in each of its mounted emptyDir volumes."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Growth:
     """The rise of memory at the end of a watch."""
 
@@ -58,7 +57,7 @@ class Growth:
         return f"{text}, towards {self.final_mib:.0f} MiB when its shared memory is full"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Thrashing:
     """What a lack of memory has cost a container within ``seconds``."""
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import pairwise
 
 from lab.answers.differences import OUTCOME, Difference, Direction, Impact, Timing
 from lab.answers.documents import Request, Source
 from lab.answers.paths import PathDifference
-from lab.core.frozen import frozen
 from lab.core.model import Cell
 from lab.core.version import rank_version
 from lab.manifest.pods import make_pod_name
@@ -41,7 +41,7 @@ _KINDS_OF_FAILURE = frozenset(
 _ABOUT_THE_WHOLE = (Effect.REJECTED, Effect.ACCEPTED, Effect.WARNED)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Measured:
     """The attempt of a version, and its workloads by the names of their pods."""
 
@@ -54,7 +54,7 @@ class Measured:
         return self.reading.stage == "watch"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodChanges:
     """The pods on a version, compared with those on the version ``before`` it."""
 

@@ -7,9 +7,8 @@ import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
@@ -37,7 +36,7 @@ _MOST_SAMPLES = 240
 _LATER_ROUND = re.compile(r"round-(?P<number>\d+)-(?P<name>.+)")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Round:
     """The pods of one round by name. ``stored`` lacks those that the API server rejected."""
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.core.frozen import frozen
 from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Probe
 from lab.observe.lines import filter_by_kind, parse_records
@@ -22,7 +22,7 @@ BACKGROUND_BYTES = 8 << 10
 """IPv6 discovery by other pods, and a few name lookups."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Traffic:
     """The TCP ports on which a container listens, and what its whole pod has accepted and received."""
 

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import REGULAR_CONTAINER, iter_containers
@@ -22,7 +21,7 @@ _LIMIT_EFFECTS = {"cpu": "throttled at its CPU limit", "memory": "OOM-killed at 
 _ZERO = Fraction(0)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ResourceChange:
     """Requests and limits to set at ``path`` in a pod spec, such as ``("initContainers", 0, "resources")``.
 

@@ -2,10 +2,10 @@
 
 import math
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import count
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.manifest.workloads import Object, list_mappings
 from lab.rules.statuses import LOST, OOM_KILLED, REMOVED
@@ -38,7 +38,7 @@ _PLACEHOLDER_CAUSES = {
 }
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Diagnosis:
     """The latest of equal incidents: what happened, why, and a ``command`` to run next, with its ``purpose``."""
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.manifest.read import format_path
 from lab.rules.expected import Key, PodTree
 from lab.tools.why.advice import ResourceChange, describe_limits
@@ -16,7 +15,7 @@ DEFAULT_NODE_MEMORY = 4 << 30
 _NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VersionAnswer:
     """The result for versions that agree. ``refused`` lists the reasons why their API servers reject the pod."""
 
@@ -53,7 +52,7 @@ class VersionAnswer:
         }
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
     """A pod's answers on a node with ``node_memory`` bytes, or the ``error`` that makes the pod unreadable."""
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
 from lab.manifest.workloads import Object, get_mapping
@@ -36,7 +35,7 @@ MIN_PERIODS = 50
 SAME_TIME_S = 30
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class OomKill:
     """An OOM kill in a container's status."""
 
@@ -45,7 +44,7 @@ class OomKill:
     restarts: int
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class StartFailure:
     """The kubelet's newest event about why a pod does not start."""
 
@@ -53,7 +52,7 @@ class StartFailure:
     message: str
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class MissingPart:
     """A missing part of the report. ``permission`` is set if the request was forbidden."""
 
@@ -62,7 +61,7 @@ class MissingPart:
     permission: str | None = None
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CgroupComparison:
     """The cgroup of a running container, or of the pod if ``container`` is None."""
 
@@ -289,7 +288,7 @@ def _compare(
         )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Candidate:
     """A pod in the eviction order. Pods that tie share a ``position``; the first is 1."""
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
 from lab.rules.expected import REGULAR_CONTAINER, iter_containers
@@ -20,7 +20,7 @@ CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)
 _ZERO = Fraction(0)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Clause:
     """A statement about a pod, such as "container `app` requests less than its limit (CPU 1 < 2)"."""
 
@@ -35,7 +35,7 @@ class Clause:
         return Clause(self.general or self.text, self.brief)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Reason:
     """A pod's QoS class, the clauses that explain it, and the ``changes`` that lead to the ``higher`` class.
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import MIB, count, format_mib
-from lab.core.frozen import frozen
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files, parse_cpus
 from lab.rules.expected import CLASS, REGULAR_CONTAINER, SLICE, Branch, Key, PodTree
 
@@ -20,7 +20,7 @@ ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME_PREFIX, VARIABLE)
 UNSET = ("0", "max", None)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class TreeLine:
     """A line of the tree. ``key`` selects its values and is None for a heading."""
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.partial_text import (
     UNKNOWN_KEYS,
     Part,
@@ -33,7 +33,7 @@ _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerLog:
     """The log of one instance: the last value of every name with the number of its record, and the last lines.
 
@@ -114,7 +114,7 @@ def _parse_value(text: str) -> float | str:
     return text
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Instance:
     """One run of a container. Its first record is at ``line`` of ``file``."""
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.core.frozen import frozen
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
@@ -22,7 +22,7 @@ class Run(NamedTuple):
     duration_s: float
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerRecord:
     """A container at one moment. Reason, exit code and run time are those of its last termination, if it had one."""
 

@@ -15,7 +15,6 @@ from functools import partial
 from typing import NamedTuple
 
 from lab.core.formatting import group_pairs
-from lab.core.frozen import frozen
 from lab.core.model import Raw
 from lab.kubernetes.status import ContainerStatus, StateDetails, strip_runtime
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, parse_api_events
@@ -79,7 +78,7 @@ _COUNTED_KINDS = (Kind.HOOK_FAILED, Kind.PROBE_ERROR, Kind.PROBE_FAILED, Kind.PR
 """The API server keeps one event for all repetitions of these."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
     """One thing that happened to a pod, or to its ``container``. ``message`` is that of the reporting component.
 
@@ -108,7 +107,7 @@ class Event:
     source: RawLine = ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
     """The output about one period: the pods and all events at its end, and the logs written during it."""
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.experiment.masking import Masker
 from lab.kubernetes.kubectl import require_response
 from lab.nodes.host import Completed
@@ -15,7 +15,7 @@ UNSUPPORTED = ("no matches for kind", "field not declared in schema")
 MAX_OUTPUT_CHARS = 65536
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ActionResult:
     """The exit status and output of kubectl. The defaults stand for an action that makes no API request."""
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 
-from lab.core.frozen import frozen
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
@@ -19,7 +19,7 @@ from lab.workloads.common.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_
 _STATUS_PATHS = {"restarts": ("restartCount",), "ready": ("ready",), "started": ("started",)}
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Ending:
     """How a pod and its containers have ended so far. ``shutdown_s`` is None until an eviction or deletion is over."""
 
@@ -35,7 +35,7 @@ class Ending:
     """The evidence that its programs lacked CPU time during the shutdown."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StepContainer(ContainerRecord):
     """A container after a step. It has no status if its pod no longer exists."""
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader, UnknownPart
@@ -38,7 +37,7 @@ from lab.workloads.steps.replaced import explain_replaced
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class NodeStatus:
     """The conditions of the node, and its ``capacity`` and ``allocatable`` resources."""
 
@@ -56,7 +55,7 @@ class NodeStatus:
         return self.locate("conditions", position, "status")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodSnapshot:
     """A pod after a step: its API object and its state on the node."""
 
@@ -105,7 +104,7 @@ def _find_container_starvation(containers: Mapping[str, StepContainer]) -> Starv
     return next((container.starvation for container in containers.values() if container.starvation), None)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GonePod:
     """A pod that no longer exists after a step."""
 
@@ -113,7 +112,7 @@ class GonePod:
     events: PodEvents
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Snapshot:
     """The state after step ``number``, and the events since the previous one. What was not collected is None.
 
@@ -149,7 +148,7 @@ class Snapshot:
         return next((event.source for event in self.select(kind)), "")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CommandResult:
     """What the command of an ``exec`` step returned. ``cut`` names the streams that were too long to store."""
 
@@ -159,7 +158,7 @@ class CommandResult:
     cut: Sequence[str] = ()
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StepResult:
     """The result of a step. ``answer`` is ``accepted``, ``refused`` or None.
 
@@ -193,7 +192,7 @@ class StepResult:
         return f"{self.number}-{file}:1" if file in self.files else ""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StepResults:
     """The results of all steps by name, in execution order."""
 

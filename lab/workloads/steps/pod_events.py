@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import Raw
 from lab.core.partial_text import PartialList, UnknownPart
 from lab.observe.events import parse_api_events
@@ -62,7 +62,7 @@ Doubts = Mapping[Kind, UnknownPart]
 """Why events of these kinds may be absent from a list."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodEvents:
     """The events of a pod in a step, without those that a starved node may have caused."""
 

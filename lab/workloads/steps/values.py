@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
 from lab.observe.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
@@ -53,7 +52,7 @@ WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class MeasuredContainer:
     """A container after a step, and its state on the node."""
 
@@ -69,7 +68,7 @@ def _locate_hangs(step: StepResult) -> str:
     return step.locate("hangs.txt")
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Eviction:
     """The kubelet's decision to evict a pod, and its position among those of the step."""
 

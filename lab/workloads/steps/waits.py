@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import UsageError, WaitTimeout
 from lab.experiment import NODE, Experiment
 from lab.kubernetes.status import ABSENT, Status, read_status
@@ -21,7 +21,7 @@ ENDED = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
 """Matches an OOM kill of a whole container. With ``singleProcessOOMKill``, the container keeps running."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Baseline:
     """The journal cursor, restart counts and evicted pods before an action, for detecting its effects."""
 
@@ -40,7 +40,7 @@ class Baseline:
         )
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
     """A kind of condition. ``probe`` takes the groups of ``pattern`` and returns the result and the current state."""
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import enum
 import math
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from lab.core.frozen import frozen
 from lab.manifest.numbers import read_integer
 from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in, list_mappings
 from lab.workloads.watch.helm_hooks import find_install_hook
@@ -38,7 +37,7 @@ class Peers(enum.Enum):
     """Each has its own name, and the second starts once the first is ready."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Expectations:
     """The default is a bare pod, of which nothing is expected."""
 

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from lab.core.frozen import frozen
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.status import Status
 from lab.manifest.workloads import Object, list_mappings
@@ -37,7 +36,7 @@ class ContainerPhase(enum.Enum):
     """It has exited, but its status still says that it runs."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Usage:
     """The counters of a pod, or of all instances of a container. Unless ``is_exact``, they are lower bounds."""
 
@@ -56,7 +55,7 @@ class Usage:
         return bool(self.limit_mib and self.peak_mib and self.peak_mib >= FULL * self.limit_mib)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WatchedContainer(ContainerRecord):
     """A container at the end of the watch. Its log is that of its last termination, if it had one."""
 
@@ -133,7 +132,7 @@ class WatchedContainer(ContainerRecord):
         return has_own_exit or self.find(Kind.OOM_KILL) is not None
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WatchedPod:
     """A pod in one repetition. ``problem`` says why it does not run; ``invalid`` why its timings do not count."""
 
@@ -257,7 +256,7 @@ class WatchedPod:
         return False
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Watched:
     """The pods of every repetition. ``loads`` has this machine's load in every window with a neighbour."""
 

@@ -10,9 +10,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from lab.core.frozen import frozen
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
 from lab.observe.events import Probe
 from lab.observe.starvation import Bottleneck, Starvation
@@ -131,7 +130,7 @@ _UP_TO_THE_PROGRAM = (
 """What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Indication:
     """A piece of evidence about a pod, or about its ``container``."""
 
@@ -148,7 +147,7 @@ class Indication:
     schedule: Schedule | None = None
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Assessment:
     """An outcome, the indications that decide it, and the ``reservations`` that qualify it."""
 

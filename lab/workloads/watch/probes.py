@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
@@ -17,7 +17,7 @@ EVENT_BURST = 25
 """After so many warnings about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Schedule:
     """When a probe runs, and after how many failures the kubelet acts."""
 
@@ -76,7 +76,7 @@ class ProbeState(enum.Enum):
     """It has run, but the kubelet would have dropped the event of a failure."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OpenProbe:
     """A probe that the watch has not decided. A watch until ``decided_s``, a Unix time, would."""
 
@@ -91,7 +91,7 @@ class OpenProbe:
     """The evidence that the node may have made it fail."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Life:
     """When the running instance of a container started, when its pod became ready, and when the watch ended."""
 

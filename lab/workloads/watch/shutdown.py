@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Mapping, Sequence, Set
+from dataclasses import dataclass
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Raw
 from lab.kubernetes.status import NOT_CREATED, read_status
 from lab.manifest.workloads import Object, get_mapping
@@ -68,7 +68,7 @@ def _request_deletion(ctx: StageContext, pods: Mapping[str, JSON], grace_s: Mapp
         ctx.kubectl.request_deletion(namespace, names, seconds)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Stop:
     """How a running container reacted to the deletion. Times count from the kubelet's receipt of it.
 
@@ -93,7 +93,7 @@ class Stop:
         return self.end_s is not None and self.end_s >= self.grace_s - 1
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Shutdown:
     """The end of a deleted pod. ``containers`` are those that ran, or were in their postStart hook."""
 

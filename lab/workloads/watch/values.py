@@ -5,10 +5,9 @@ from __future__ import annotations
 import itertools
 import statistics
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
 from lab.observe.inside import Sourced
@@ -32,7 +31,7 @@ from lab.workloads.watch.observation import Usage, Watched, WatchedContainer, Wa
 POD_TITLE = "(pod)"
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class WatchedPodContainer:
     """A container with its pod."""
 

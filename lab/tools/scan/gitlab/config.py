@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.manifest.read import Problem, SourceText, describe_error
 from lab.manifest.workloads import get_mapping
 from lab.tools.scan.diagnosis import format_title
@@ -27,7 +27,7 @@ _NAMESPACE = re.compile(r"[a-z0-9-]+")
 _VARIABLE = re.compile(r"(?:--)?kubernetes[_-](?:[a-z]+[_-])?(?:cpu|memory)[_-](?:request|limit)[\w-]*", re.IGNORECASE)
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Runner:
     """One ``[[runners]]`` with the Kubernetes executor. ``versions`` are inferred from nearby images or charts."""
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import yaml
 
-from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.manifest.yaml_values import load_limited
@@ -21,7 +21,7 @@ _BLOCK_PATH = re.compile(r"(/resources(/.*)?)?")
 _CONTAINER_PATH = re.compile(r"/(containers|initContainers)(/[^/]*(/resources.*)?)?")
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class PodSpecPatch:
     """One ``[[runners.kubernetes.pod_spec]]`` as a strategic merge patch; ``content`` is None if it is unknown."""
 

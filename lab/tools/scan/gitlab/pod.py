@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
 from lab.tools.scan.gitlab.patches import PodSpecPatch, as_list, merge
 from lab.tools.scan.gitlab.toml_templates import RENDERED
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class JobPod:
     """A pod spec, and the unevaluated settings that may change its block or the resources of its containers."""
 

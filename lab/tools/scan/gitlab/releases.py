@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.manifest.workloads import get_mapping
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Release:
     """A release that need not be rendered. ``may_set_image`` means that values from elsewhere may pin the version."""
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from lab.core.formatting import MIB
-from lab.core.frozen import frozen
 from lab.core.model import JSON
 from lab.rules.defaults import read_pod
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
@@ -20,7 +20,7 @@ from lab.tools.tryout.limits.trials import Target, read_limit_mib, read_mib
 from lab.tools.tryout.rounds import POD_LEVEL, Round
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Bounds:
     """The memory that all pods can use, the LimitRanges of each pod, and the pods with a pod-level limit."""
 
@@ -29,7 +29,7 @@ class Bounds:
     pod_level: Sequence[str]
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Obstacle:
     """Why a limit cannot be higher, and what the user can change."""
 
@@ -40,7 +40,7 @@ class Obstacle:
 FULL_NODE = Obstacle("the node has no room for more", "raise --node-memory")
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Room:
     """Judges the limits of a round. ``used_mib`` is what each target takes of the node under its written limit."""
 

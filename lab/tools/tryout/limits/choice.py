@@ -19,8 +19,7 @@ from __future__ import annotations
 import enum
 import math
 from collections.abc import Sequence
-
-from lab.core.frozen import frozen
+from dataclasses import dataclass
 
 MARGIN = 0.25
 WASTE = 1.5
@@ -74,7 +73,7 @@ class TrialOutcome(enum.Enum):
         return self in (TrialOutcome.SURVIVED, TrialOutcome.UNSETTLED)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Trial:
     """One round of one container. ``peak_mib`` is without the page cache; ``detail`` explains a bad outcome."""
 
@@ -104,7 +103,7 @@ class Basis(enum.Enum):
     LIMIT = enum.auto()
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Need:
     """The memory that is enough."""
 
@@ -125,7 +124,7 @@ class Purpose(enum.Enum):
     """It is the answer if the container survives it."""
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Wish:
     """The limit to test next, if the node and the LimitRanges allow it."""
 

@@ -8,11 +8,10 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from lab.core.frozen import frozen
 from lab.core.model import JSON, UsageError
 from lab.core.texts import UnreadableText, read_text
 from lab.experiment.secrets import SECRET_FIELDS
@@ -42,7 +41,7 @@ _ELSEWHERE = {
 _CUSTOMIZATIONS = "kustomize.config.k8s.io/"
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class InputObject:
     """An object as it is written. ``key`` is the same in the renderings of a chart for all versions.
 
@@ -92,7 +91,7 @@ class InputObject:
         return not self.minors or minor in self.minors
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Unjudged:
     """A part of the input that no API server has judged. ``is_failure`` makes ``--strict`` fail."""
 

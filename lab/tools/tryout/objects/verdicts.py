@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from itertools import pairwise
 
 from lab.answers.differences import Impact, compare_answers
 from lab.answers.documents import Answer, Answers, Request, read_answers
-from lab.core.frozen import frozen
 from lab.core.model import JSON, Cell
 from lab.core.version import rank_version
 from lab.report.changes.effects import Effect
@@ -25,7 +24,7 @@ STAGE = "objects"
 _NO_COMPLAINT: JSON = {"rejection": None, "warnings": []}
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
     """The response of one version to one object."""
 
@@ -49,7 +48,7 @@ class Verdict:
 ByKey = Mapping[str, Verdict]
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObjectChanges:
     """The objects on a version, compared with those on the version ``before`` it, if there is one."""
 
@@ -70,7 +69,7 @@ class ObjectChanges:
         return any(entry.effect is Effect.REJECTED for entry in self.entries)
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Verdicts:
     """The judged objects of each version, oldest first, and the rest of the input."""
 

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB, format_size, group_pairs
-from lab.core.frozen import frozen
 from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.manifest.workloads import list_mappings
 from lab.rules.expected import INIT
@@ -38,7 +37,7 @@ _REMEDIES = {
 }
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
     """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory."""
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Sequence
+from dataclasses import dataclass
 
 from lab.core.formatting import format_size
-from lab.core.frozen import frozen
 from lab.observe.starvation import Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.quantities import parse_quantity
@@ -48,7 +48,7 @@ _LABELS = {
 }
 
 
-@frozen()
+@dataclass(frozen=True, slots=True)
 class Measurement:
     """A cell, which is empty if it does not apply. Two differ in their ``exact`` parts, or by more than noise."""
 

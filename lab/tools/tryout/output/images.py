@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from lab.core.formatting import wrap
-from lab.core.frozen import frozen
 from lab.core.model import Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
@@ -36,7 +36,7 @@ INDENT = "  "
 SLOW_ENGINE = "Without KVM, timings are unrepresentative and probes may time out."
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Section:
     """What is printed about a workload below the table. ``answers`` are by version."""
 

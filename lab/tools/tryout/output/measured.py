@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from lab.core.formatting import group_pairs
-from lab.core.frozen import frozen
 from lab.core.texts import printable
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import make_pod_name
@@ -25,7 +25,7 @@ from lab.tools.why.terminal import list_caveats
 from lab.workloads.common.downward_api import find_node_sized_variables
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
     """A pod on one version. It has either a ``failure`` or its trees."""
 
@@ -38,7 +38,7 @@ class Result:
     """What `lab why` says."""
 
 
-@frozen(kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredPod:
     """A pod with its result by version."""
 
