@@ -17,6 +17,7 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
+from lab.core.version import Version
 from lab.experiment import Experiment
 from lab.results.identity.revisions import CHANGES, list_missed_changes
 from lab.results.identity.stored import list_changes
@@ -26,6 +27,7 @@ from lab.stages import by_name
 from tests.helpers.stored_files import find_files
 
 RELEASES = sorted(path.parent for path in find_files(Path(__file__).parent, "*/views.json"))
+NEWEST = max((folder.name for folder in RELEASES), key=lambda name: Version.parse(f"v{name.partition('-')[0]}"))
 
 
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
@@ -70,14 +72,14 @@ def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
         assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 
 
-@pytest.mark.matrix
+@pytest.mark.matrix(NEWEST)
 def test_the_experiment_loads(folder, capfd):
     """Each folder has its own pods, claims and run records."""
     assert main(["summary", str(folder)]) == 0, capfd.readouterr()
     assert main(["plan", str(folder), "--versions", "v1.37.1", "--provider", "local"]) == 0, capfd.readouterr()
 
 
-@pytest.mark.matrix
+@pytest.mark.matrix(NEWEST)
 def test_an_untouched_folder_is_current(folder, capfd):
     assert main(["summary", str(folder)]) == 0
     assert "changed since" not in capfd.readouterr().err + (folder / "results/summary.md").read_text()

@@ -92,7 +92,7 @@ def upgrade(clone):
     assert not run_shell("git stash list; git ls-files --unmerged", clone)
 
 
-@pytest.mark.matrix("0.9.0-committed")
+@pytest.mark.matrix("0.11.2-committed")
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
 def test_the_documented_steps_keep_a_run(clone, use, capfd):
     own = store_full_run(clone)
