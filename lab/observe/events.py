@@ -95,7 +95,8 @@ def _add_failed_probe(event: ApiEvent) -> ApiEvent:
     if not could_run and messages.CONTAINER_ENDED.search(message):
         return event
     is_node_fault = any(words in message for words in messages.RUNTIME_FAULTS)
-    is_definite = bool(messages.CLIENT_ERROR.search(message)) if could_run else not is_node_fault
+    has_answer = messages.CLIENT_ERROR.search(message) or messages.MISSING_EXECUTABLE.search(message)
+    is_definite = bool(has_answer) if could_run else not is_node_fault
     message = _EXEC_WRAPPER.sub("", message).strip(": \n")
     probe = Probe(match[1].lower())
     return replace(event, failed_probe=probe, could_run=could_run, is_definite=is_definite, message=message)

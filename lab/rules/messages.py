@@ -13,6 +13,8 @@ PROBE_FAILURE = re.compile(r"(Liveness|Readiness|Startup) probe (failed|errored)
 PROBE_KILL = re.compile(r" failed (liveness|startup) probe")
 CLIENT_ERROR = re.compile(r"HTTP probe failed with statuscode: (?!408|429)4\d\d")
 """The server has answered, and not that it is slow or overloaded."""
+MISSING_EXECUTABLE = re.compile(r"executable file not found|\b(ba)?sh: .*: (command )?not found")
+"""The words of the runtime, and those of a shell."""
 CONTAINER_ENDED = re.compile(
     r"CONTAINER_EXITED|cannot exec in a (stopped|deleted)|no running task found|code = NotFound"
 )

@@ -17,6 +17,7 @@ SIGKILL_EXIT_CODE = 137
 STARTING = ("", "ContainerCreating", "PodInitializing")
 """The reasons of a waiting container that nothing is wrong with."""
 BACKING_OFF = "CrashLoopBackOff"
+HOOK_ERROR = "PostStartHookError"
 TIMEOUTS = (
     "DeadlineExceeded",
     "deadline exceeded",

@@ -17,9 +17,9 @@ from lab.tools.tryout import rounds, storage
 from lab.tools.tryout.rounds import Round
 from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import read_pod_events
-from lab.workloads.watch.expectations import Expectations, read_expectations
+from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import Outcome, decide
+from lab.workloads.watch.outcome import Cause, Indication, Outcome, decide
 from lab.workloads.watch.parser import build_preview
 from lab.workloads.watch.wording import describe_outcome
 
@@ -37,8 +37,12 @@ def find_unsettled(watch: Round, name: str, expected: Expectations, remaining_s:
     and its memory is not heading for its limit, as far as the watch can still reach.
     """
     pod = watch.pods[name]
-    assessment = decide(pod, expected)
-    if pod.is_final or assessment.outcome in (Outcome.FAILED, Outcome.COMPLETED):
+    # Missing peers may excuse a failure, but do not undo it.
+    assessment = decide(pod, replace(expected, peers=Peers.NONE))
+    if any(container.has_failed_hook and not container.was_created for container in pod.containers.values()):
+        return "its postStart hook has failed, and the kubelet has not reported its output yet"
+    is_gated = Indication(Cause.READINESS_GATE) in assessment.indications
+    if pod.is_final or is_gated or assessment.outcome in (Outcome.FAILED, Outcome.COMPLETED):
         return ""
     awaited = tuple(item for item in assessment.awaited if (item.soonest_s or item.needed_s or 0) <= LIMIT_S)
     if assessment.outcome is not Outcome.READY:
@@ -79,17 +83,16 @@ class Extension:
             self.seconds += time.monotonic() - started_s
 
     def _awaits(self, ctx: StageContext, watch: Round, name: str, is_last: bool) -> bool:
-        """A pod that becomes ready late is then watched for as long as one that is ready at once."""
+        """A pod that becomes ready late, or again, is then watched for as long as one that is ready at once."""
         workload = self._workloads[name]
         expected = read_expectations(workload)
         pod = watch.pods[name]
         assessment = decide(pod, expected)
-        if assessment.outcome is Outcome.READY and name in self._awaited:
-            ready_s = pod.find_first_s(Kind.READY) or pod.end_s
-            if pod.end_s - ready_s < watch.duration_s:
-                return True
         remaining_s = self._deadline.remaining_s()
         state = find_unsettled(watch, name, expected, remaining_s)
+        is_late = name in self._awaited or pod.find_first_s(Kind.UNREADY) is not None
+        if is_late and assessment.ready_s is not None and assessment.ready_s < watch.duration_s:
+            state = state or describe_outcome(pod, assessment)
         if not state or (assessment.is_good and not is_last):
             return False
         if name not in self._awaited:

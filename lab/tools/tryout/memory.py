@@ -116,6 +116,23 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     return replace(growth, final_mib=private_mib + max(sizes))
 
 
+def find_trend(samples: Sequence[Sample]) -> Growth | None:
+    """Return by how much the floor has risen after the first third of the samples, which is left to the start.
+
+    This looks further back than :func:`find_growth`, so it also sees a leak in rare steps or under a sawtooth.
+    """
+    if len(samples) < LEAST_SAMPLES:
+        return None
+    later = samples[len(samples) // 3 :]
+    from_mib = min(sample.used_mib for sample in later[: len(later) // 2])
+    to_mib = min(sample.used_mib for sample in later[-(len(later) // 4) :])
+    if to_mib - from_mib <= max(NOISE_MIB, NOISE_SHARE * to_mib):
+        return None
+    growth = find_growth(samples)
+    seconds = later[-1].time_s - later[0].time_s
+    return Growth(from_mib=from_mib, to_mib=to_mib, seconds=seconds, final_mib=growth.final_mib if growth else None)
+
+
 def _find_rise(samples: Sequence[Sample], least_noise_mib: float = 0) -> Growth | None:
     """Compare the last third of the samples with the earlier ones.
 

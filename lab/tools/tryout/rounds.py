@@ -120,12 +120,13 @@ class Round:
     def find_exhausting(self, pod: str, within_s: float) -> Growth | None:
         """Return a rise of memory that would reach the limit of a container, or of its pod, within a time."""
         watched = self.pods[pod]
-        rising = self.find_growth(pod)
-        limited = [(growth, watched.containers[name].usage.limit_mib) for name, growth in rising.items()]
-        samples = self.list_samples(pod, POD_LEVEL)
-        if rising and len(samples) >= memory.LEAST_SAMPLES and (growth := memory.find_growth(samples)):
-            limited.append((growth, watched.usage.limit_mib))
-        return next((growth for growth, limit in limited if limit and growth.extrapolate(within_s) >= limit), None)
+        limited = [(samples, watched.containers[name].usage) for name, samples in self.list_running(pod).items()]
+        limited.append((list(self.list_samples(pod, POD_LEVEL)), watched.usage))
+        for samples, usage in limited:
+            trend = memory.find_trend(samples)
+            if trend and usage.limit_mib and trend.extrapolate(within_s) >= usage.limit_mib:
+                return trend
+        return None
 
     def find_thrashing(self, pod: str, container: str) -> Thrashing | None:
         """Return what a lack of memory has cost a container: in the second half of its run, if it still runs."""

@@ -33,8 +33,11 @@ def find_starved_containers(
 
 
 def has_definite_failure(events: Sequence[Event]) -> bool:
-    """Return whether the last failure of a container's probes is one that a starved node cannot cause."""
+    """Return whether a starved node cannot cause the last failure of a container's probes, or of one that killed it."""
+    killing = {event.probe for event in events if event.kind is Kind.PROBE_KILL}
     failures = [event for event in events if event.kind in (Kind.PROBE_FAILED, Kind.PROBE_ERROR)]
+    if killing:
+        failures = [event for event in failures if event.probe in killing]
     return bool(failures) and failures[-1].is_definite
 
 

@@ -34,6 +34,7 @@ STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT_FILE}")
 ShouldStop = Callable[[Mapping[str, Status]], bool]
 """Decides from the status of each pod whether to end a window early."""
 NOT_REACHED = "the watch was interrupted before its turn"
+"""It is one of the stored reasons why pods were not created, so it is a part of the stored format."""
 
 
 class Extend(Protocol):

@@ -62,6 +62,8 @@ class WatchedContainer(ContainerRecord):
     kind: str = REGULAR_CONTAINER
     phase: ContainerPhase = ContainerPhase.WAITING
     message: str = ""
+    hook_output: str = ""
+    """What the kubelet said about its failed postStart hook."""
     usage: Usage = Usage()
     log: Mapping[str, float | str | None] | None = None
     log_view: Mapping[str, float | str | UnknownPart] | None = None

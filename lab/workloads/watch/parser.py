@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
-from lab.kubernetes.status import ContainerStatus
+from lab.kubernetes.status import NOT_CREATED, ContainerStatus
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
@@ -19,7 +19,7 @@ from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.statuses import STARTING
+from lab.rules.statuses import HOOK_ERROR, STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import IMAGE_FAULTS, StuckCause, describe_hook, explain_stuck, find_running_hook
 from lab.workloads.common.container_logs import ContainerLog
@@ -28,6 +28,7 @@ from lab.workloads.common.jvm_kills import explain_jvm_kills
 from lab.workloads.common.starved_containers import find_starved_containers, has_definite_failure
 from lab.workloads.common.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.workloads.watch import shutdown
+from lab.workloads.watch.collect import NOT_REACHED
 from lab.workloads.watch.history import History
 from lab.workloads.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
@@ -62,9 +63,8 @@ def parse(raw: Raw) -> Watched:
                 run[name] = window.read_pod(name, has_services)
             else:
                 problem = window.not_created.get(name, "was deleted or preempted")
-                run[name] = WatchedPod(
-                    containers=containers, problem=problem, is_problem_own=name in window.not_created
-                )
+                is_own = name in window.not_created and problem != NOT_REACHED
+                run[name] = WatchedPod(containers=containers, problem=problem, is_problem_own=is_own)
     is_user_mode = plan["engine"] == "user-mode"
     return Watched(
         runs=list(runs.values()),
@@ -113,6 +113,7 @@ class _Window:
         self._events = timeline.add(replace(Evidence.from_window(raw, number), containers=instances))
         listed = parse_pod_list(raw[pods_file], pods_file)
         self.pods = {pod.name: pod for pod in listed if pod.is_measured}
+        self._statuses = [*parse_pod_list(raw.get(f"history-{number}.json", '{"items": []}')), *listed]
         self._exited = {record["id"] for record in cgroups if not record.get("populated")}
         local_record = json.loads(raw[f"controller-{number}.json"])
         self.not_created = local_record["not_created"]
@@ -147,6 +148,8 @@ class _Window:
         containers = _add_oom_kills(containers, usage)
         in_hook = find_running_hook(pod.item, self._api_events)
         problem = describe_hook(in_hook) if in_hook else self._find_problem(pod)
+        if any(container.has_failed_hook for container in containers.values()) and not pod.status.reason:
+            problem = ""
         events = [event for event in self._events if event.uid == pod.uid]
         warnings = self._summarize_warnings(pod)
         watched = WatchedPod(
@@ -292,6 +295,7 @@ class _Window:
             reason=None if is_stale and not ended.reason else status.reason,
             exit_code=termination.exit_code if termination else ended.exit_code,
             message=_select_message(status),
+            hook_output=self._find_hook_output(pod, container.name),
             run_s=run.duration_s if termination and run else None,
             usage=usage,
             log=log.values if instance else None,
@@ -307,6 +311,14 @@ class _Window:
             open_probes=self._find_open_probes(pod, container, events) if phase is ContainerPhase.RUNNING else (),
             cores=self._compute_cores(pod, container, usage),
         )
+
+    def _find_hook_output(self, pod: ListedPod, name: str) -> str:
+        """The event of a failed postStart hook has no output, and the status has it only until the next start."""
+        for earlier in reversed(self._statuses):
+            waiting = earlier.status.containers.get(name, NOT_CREATED).state.waiting
+            if earlier.uid == pod.uid and waiting and waiting.reason == HOOK_ERROR:
+                return waiting.message
+        return ""
 
     def _find_open_probes(self, pod: ListedPod, container: Container, events: Sequence[Event]) -> list[OpenProbe]:
         running = container.status.state.running

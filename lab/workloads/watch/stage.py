@@ -91,6 +91,8 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     for name, container in pod.containers.items():
         if container.exit_code != 0 and container.message not in pod.problem:
             remarks.append(f"{name}: {container.message.strip()}")
+        if container.hook_output not in container.message:
+            remarks.append(f"{name}: {container.hook_output.strip()}")
         for event in container.events:
             if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
                 starvation = container.starvation or _find_passing_starvation(pod, container)

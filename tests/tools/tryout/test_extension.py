@@ -11,12 +11,12 @@ from lab.core import signals
 from lab.core.model import Interrupted
 from lab.observe.events import Probe
 from lab.observe.starvation import LOAD_FILE
-from lab.tools.tryout import extension, rounds, storage
+from lab.tools.tryout import extension, memory, rounds, storage
 from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
 from lab.workloads.common.timeline import Event, Kind, parse_time
 from lab.workloads.watch import stage
-from lab.workloads.watch.expectations import Expectations, read_expectations
+from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import BARE_POD, Outcome, decide
 from lab.workloads.watch.parser import build_preview
@@ -141,6 +141,43 @@ def test_the_event_of_a_failed_hook_decides_before_the_status_does():
 
     assert decide(pod).outcome is Outcome.FAILED
     assert describe_outcome(pod) == "container app was killed after its postStart hook failed"
+    assert is_awaited(pod), "only the status has the output"
+
+
+def test_the_output_of_a_failed_hook_outlasts_the_status_that_had_it():
+    waiting = {"reason": "PostStartHookError", "message": "Exec lifecycle hook failed: no registry"}
+    status = {"name": "app", "ready": False, "restartCount": 0, "state": {"waiting": waiting}}
+    history = History()
+    history.add([find_pod("never-ready-7", {"status.containerStatuses": [status]})])
+    events = add_event(find_pod("never-ready-7"), "FailedPostStartHook", "PostStartHook failed")
+    pod = stage.parse(WATCH | {"history-1.json": history.format(), "events-1.json": events}).runs[0]["never-ready-7"]
+
+    assert "app: Exec lifecycle hook failed: no registry" in stage.list_remarks(pod)
+    assert not is_awaited(pod)
+
+
+@pytest.mark.parametrize(
+    ("find_mib", "is_leak"),
+    [
+        (lambda second: 10 + 20 * (second // 15), True),
+        (lambda second: 20 + second + 5 * (second % 7), True),
+        (lambda second: 20 + 10 * (second % 5), False),
+        (lambda second: min(100, 20 * second), False),
+    ],
+    ids=["steps", "a leak under a sawtooth", "a sawtooth", "a start"],
+)
+def test_the_trend_of_a_leak_reaches_the_limit_at_every_look(find_mib, is_leak):
+    samples = [
+        memory.Sample(time_s=second, instance="a", used_mib=find_mib(second), cache_mib=0) for second in range(80)
+    ]
+    trends = {seconds: memory.find_trend(samples[:seconds]) for seconds in range(31, 80)}
+    assert {bool(trend) and trend.extrapolate(300 - seconds) >= 128 for seconds, trend in trends.items()} == {is_leak}
+
+
+def test_a_readiness_gate_and_a_kill_that_missing_peers_may_excuse_are_not_awaited():
+    gated = {"spec.readinessGates": [{"conditionType": "example.com/a"}], "status.conditions": []}
+    assert not is_awaited(look_at("ready-1", gated))
+    assert not is_awaited(look_at("probe-5"), Expectations(pods=3, peers=Peers.NAMED))
 
 
 @pytest.mark.parametrize(
@@ -160,7 +197,7 @@ def test_memory_is_awaited_if_its_trend_reaches_the_limit_within_the_watch(owner
         usage = {"kind": "sample", "t": second, "used": (5 + second * mib_per_s) << 20, "cache": 0}
         samples += [usage | {"uid": item["metadata"]["uid"], "container": name, "id": name} for name in ("app", "")]
     state = extension.find_unsettled(preview(item, samples=samples), "ready-1", Expectations(), 270)
-    assert state == ("its memory is rising towards its limit: 24 to 34 MiB in the last 10 s" if is_unsettled else "")
+    assert state == ("its memory is rising towards its limit: 15 to 30 MiB in the last 19 s" if is_unsettled else "")
 
 
 def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
@@ -193,7 +230,7 @@ def write_rounds(*starts_s, end="no resources are starved"):
     )
 
 
-def extend(monkeypatch, find_at, checked_s=-2, is_last=True, load=QUIET):
+def extend(monkeypatch, find_at, checked_s=-2, is_last=True, load=QUIET, history=None):
     """Return the seconds that the extension waits, and its lines. ``find_at`` gives the pod after so many seconds."""
     sleeps = []
     lines = []
@@ -214,7 +251,7 @@ def extend(monkeypatch, find_at, checked_s=-2, is_last=True, load=QUIET):
         progress=lines.append,
     )
     waiting = extension.Extension([SimpleNamespace(name=name, title="Pod web")])
-    waiting(context, [name], History(), is_last)
+    waiting(context, [name], history or History(), is_last)
     assert waiting.seconds == sum(sleeps)
     return waiting.seconds, lines
 
@@ -270,6 +307,22 @@ def test_a_pod_that_is_ready_late_is_then_watched_for_the_usual_time(monkeypatch
     }
     seconds, _ = extend(monkeypatch, lambda seconds: find_pod("never-ready-7", ready if seconds >= 20 else {}))
     assert 30 <= END_S + seconds - parse_time(moment) <= 30 + extension.INTERVAL_S
+
+
+def test_a_pod_that_has_only_just_become_ready_again_is_watched_for_the_usual_time(monkeypatch):
+    def write_status(is_ready, seconds):
+        moment = datetime.fromtimestamp(END_S + seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": moment}
+        return {"status.containerStatuses.0.ready": is_ready, "status.conditions": [condition]}
+
+    def find_at(seconds):
+        since_s = max(change_s for change_s in (0, 4, 20) if change_s <= seconds)
+        return find_pod("ready-1", write_status(since_s != 4, since_s))
+
+    history = History()
+    history.add([find_pod("ready-1", write_status(False, -5))])
+    seconds, _ = extend(monkeypatch, find_at, history=history)
+    assert 49 <= seconds <= 50 + extension.INTERVAL_S
 
 
 def delay_liveness(delay_s, failures=3):
@@ -398,6 +451,7 @@ def test_a_probed_port_on_which_the_pod_never_listened_is_named(listening, is_na
     [
         ("failed: HTTP probe failed with statuscode: 404", False),
         ("errored and resulted in unknown state: stat /tmp/check: no such file or directory", False),
+        ("failed: sh: curl: not found", False),
         ("failed: HTTP probe failed with statuscode: 503", True),
         ('failed: Get "http://10.0.0.2:80/": context deadline exceeded', True),
         ("failed: dial tcp 10.0.0.2:80: connect: connection refused", True),
@@ -420,3 +474,11 @@ def test_a_probed_port_that_is_open_only_on_the_loopback_address_is_named(loopba
 
     assert (f"app is probed on port 8080, {stage.ONLY_LOOPBACK}" in stage.list_remarks(pod)) == is_named
     assert decide(pod).outcome is (Outcome.FAILED if is_named else Outcome.UNKNOWN)
+
+
+def test_the_404_of_another_probe_does_not_blame_a_kill_on_a_starved_node():
+    item = find_pod("probe-5")
+    added = json.loads(add_event(item, "Unhealthy", "Readiness probe failed: HTTP probe failed with statuscode: 404"))
+    events = json.dumps({"items": [*json.loads(WATCH["events-1.json"])["items"], added["items"][-1]]})
+    pod = stage.parse(starve(WATCH | {"events-1.json": events}, END_S)).runs[0]["probe-5"]
+    assert decide(pod).outcome is Outcome.UNKNOWN
