@@ -86,7 +86,8 @@ def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
     def collect(ctx: StageContext) -> None:
         extend = extension.Extension(workloads)
         collect_samples(ctx, extend)
-        ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds, "limit_s": extension.LIMIT_S}) + "\n")
+        limit_s = 0 if extend.interruption else extension.LIMIT_S
+        ctx.save(rounds.EXTENSION_FILE, json.dumps({"seconds": extend.seconds, "limit_s": limit_s}) + "\n")
         if extend.interruption:
             raise extend.interruption
         _collect_shutdown(ctx)
