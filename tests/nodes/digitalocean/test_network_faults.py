@@ -8,11 +8,12 @@ import re
 import socket
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from urllib3.connection import HTTPSConnection
 from urllib3.util import connection
 
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, LabError
@@ -133,6 +134,20 @@ def serve_account():
         yield api, proxy
 
 
+@contextmanager
+def close_connections():
+    """The lab leaves that to its exit. Here, the sockets of all cases would add up to more than select() can take."""
+    connect = HTTPSConnection.connect
+    with ExitStack() as opened, pytest.MonkeyPatch.context() as patch:
+
+        def connect_and_record(self):
+            opened.callback(self.close)
+            connect(self)
+
+        patch.setattr(HTTPSConnection, "connect", connect_and_record)
+        yield
+
+
 class Outcome(NamedTuple):
     exit_code: int
     message: str
@@ -150,7 +165,7 @@ def rent_droplet(api, proxy, case):
     is_proxied = case is not None and case.route == "proxy"
     exit_code = EXIT_OK
     message = ""
-    with pytest.MonkeyPatch.context() as patch, tempfile.TemporaryDirectory() as cache:
+    with close_connections(), pytest.MonkeyPatch.context() as patch, tempfile.TemporaryDirectory() as cache:
         clock = Clock.install(patch)
         if is_proxied:
             patch.setenv("HTTPS_PROXY", proxy.url)
