@@ -7,8 +7,7 @@ from typing import NamedTuple
 
 from lab.answers.paths import ABSENT
 from lab.core.model import JSON
-
-_STARTING = ("ContainerCreating", "PodInitializing")
+from lab.rules.statuses import STARTING
 
 
 class State(enum.IntEnum):
@@ -76,7 +75,7 @@ def _find_trouble(container: JSON) -> tuple[str, str] | None:
     if last := container.get("lastState", {}).get("terminated"):
         return _describe_end(f"{name} is restarted", last)
     waiting = state.get("waiting", {})
-    if waiting.get("reason") and waiting["reason"] not in _STARTING:
+    if waiting.get("reason") and waiting["reason"] not in STARTING:
         return f"{name} waits ({waiting['reason']})", waiting.get("message", "")
     return None
 
