@@ -19,7 +19,7 @@ from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.collect import read_pod_events
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.history import History
-from lab.workloads.watch.outcome import Cause, Indication, Outcome, decide
+from lab.workloads.watch.outcome import Assessment, Indication, Outcome, decide
 from lab.workloads.watch.parser import build_preview
 from lab.workloads.watch.wording import describe_outcome
 
@@ -30,28 +30,34 @@ ANSWER_S = 20
 """How long the lab may take to read the pods after Ctrl-C."""
 
 
-def find_unsettled(watch: Round, name: str, expected: Expectations, remaining_s: float) -> str:
-    """Return the state of a pod that has not settled, or an empty string.
+def has_settled(watch: Round, name: str, expected: Expectations, remaining_s: float) -> bool:
+    """Return whether the watch of a pod may end.
 
-    A pod has settled if no later event can improve its outcome. So has a ready one, once its probes have been judged
-    and its memory is not heading for its limit, as far as the watch can still reach.
+    A ready pod has settled once its probes have been judged and its memory is not heading for its limit, as far as the
+    watch can still reach. Any other pod has settled only if no later event can improve its outcome.
     """
     pod = watch.pods[name]
     # Missing peers may excuse a failure, but do not undo it.
     assessment = decide(pod, replace(expected, peers=Peers.NONE))
-    if any(container.has_failed_hook and not container.was_created for container in pod.containers.values()):
+    if assessment.outcome is Outcome.READY:
+        return not _list_due(assessment) and not watch.find_exhausting(name, remaining_s)
+    return (pod.is_final or assessment.is_final) and not pod.awaits_hook_output
+
+
+def _list_due(assessment: Assessment) -> tuple[Indication, ...]:
+    """Return the reservations that a watch of up to :data:`LIMIT_S` can decide."""
+    awaited = [item for item in assessment.awaited if item in assessment.reservations]
+    return tuple(item for item in awaited if (item.soonest_s or item.needed_s or 0) <= LIMIT_S)
+
+
+def describe_wait(watch: Round, name: str, assessment: Assessment, remaining_s: float) -> str:
+    """Say what the lab waits for."""
+    pod = watch.pods[name]
+    if pod.awaits_hook_output:
         return "its postStart hook has failed, and the kubelet has not reported its output yet"
-    is_gated = Indication(Cause.READINESS_GATE) in assessment.indications
-    if pod.is_final or is_gated or assessment.outcome in (Outcome.FAILED, Outcome.COMPLETED):
-        return ""
-    awaited = tuple(item for item in assessment.awaited if (item.soonest_s or item.needed_s or 0) <= LIMIT_S)
-    if assessment.outcome is not Outcome.READY:
-        return describe_outcome(pod, replace(assessment, reservations=()))
-    if awaited:
-        return describe_outcome(pod, replace(assessment, reservations=awaited))
-    if growth := watch.find_exhausting(name, remaining_s):
+    if assessment.is_good and (growth := watch.find_exhausting(name, remaining_s)):
         return f"its memory is rising towards its limit: {growth.describe()}"
-    return ""
+    return describe_outcome(pod, replace(assessment, reservations=_list_due(assessment)))
 
 
 class Extension:
@@ -88,15 +94,16 @@ class Extension:
         expected = read_expectations(workload)
         pod = watch.pods[name]
         assessment = decide(pod, expected)
+        if assessment.is_good and not is_last:
+            return False
         remaining_s = self._deadline.remaining_s()
-        state = find_unsettled(watch, name, expected, remaining_s)
         is_late = name in self._awaited or pod.find_first_s(Kind.UNREADY) is not None
-        if is_late and assessment.ready_s is not None and assessment.ready_s < watch.duration_s:
-            state = state or describe_outcome(pod, assessment)
-        if not state or (assessment.is_good and not is_last):
+        is_newly_ready = is_late and assessment.ready_s is not None and assessment.ready_s < watch.duration_s
+        if has_settled(watch, name, expected, remaining_s) and not is_newly_ready:
             return False
         if name not in self._awaited:
             self._awaited.add(name)
+            state = describe_wait(watch, name, assessment, remaining_s)
             limit = f"waiting up to {remaining_s:.0f} s more (--duration sets a fixed time, Ctrl-C answers now)"
             ctx.progress(f"{workload.title}: {state}; {limit}")
         return True

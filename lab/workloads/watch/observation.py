@@ -243,6 +243,11 @@ class WatchedPod:
         return next((container.starvation for container in self.containers.values() if container.starvation), None)
 
     @property
+    def awaits_hook_output(self) -> bool:
+        """Whether only an event has reported a failed postStart hook. Its output follows with the status."""
+        return any(container.has_failed_hook and not container.was_created for container in self.containers.values())
+
+    @property
     def was_evicted(self) -> bool:
         """Whether the kubelet ended it after it had started."""
         kinds = {event.kind for event in self.events}

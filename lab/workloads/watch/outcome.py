@@ -169,6 +169,12 @@ class Assessment:
         return self.is_good and not self.reservations
 
     @property
+    def is_final(self) -> bool:
+        """Whether no later event can improve it. Nothing in the lab sets a readiness gate."""
+        is_gated = Indication(Cause.READINESS_GATE) in self.indications
+        return is_gated or self.outcome in (Outcome.FAILED, Outcome.COMPLETED)
+
+    @property
     def awaited(self) -> list[Indication]:
         """What a longer watch decides. The lab waits for it, or else advises that duration."""
         return [item for item in (*self.indications, *self.reservations) if item.needed_s and not item.starvation]

@@ -55,7 +55,7 @@ def look_at(name, fields=None):
 
 def is_awaited(pod, expected=BARE_POD):
     watch = rounds.Round(pods={"web": pod}, stored={}, samples={}, duration_s=30, was_cut=False)
-    return bool(extension.find_unsettled(watch, "web", expected, 270))
+    return not extension.has_settled(watch, "web", expected, 270)
 
 
 def add_event(item, reason, message, **fields):
@@ -196,8 +196,11 @@ def test_memory_is_awaited_if_its_trend_reaches_the_limit_within_the_watch(owner
     for second in range(30):
         usage = {"kind": "sample", "t": second, "used": (5 + second * mib_per_s) << 20, "cache": 0}
         samples += [usage | {"uid": item["metadata"]["uid"], "container": name, "id": name} for name in ("app", "")]
-    state = extension.find_unsettled(preview(item, samples=samples), "ready-1", Expectations(), 270)
-    assert state == ("its memory is rising towards its limit: 15 to 30 MiB in the last 19 s" if is_unsettled else "")
+    watch = preview(item, samples=samples)
+
+    assert extension.has_settled(watch, "ready-1", Expectations(), 270) != is_unsettled
+    state = extension.describe_wait(watch, "ready-1", decide(watch.pods["ready-1"]), 270)
+    assert (state == "its memory is rising towards its limit: 15 to 30 MiB in the last 19 s") == is_unsettled
 
 
 def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
