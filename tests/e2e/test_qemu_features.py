@@ -17,7 +17,7 @@ from tests.kubernetes.kept import build_pod
 
 pytestmark = pytest.mark.e2e
 
-STAGES = ("kernel", "quota", "eviction")
+STAGES = ("class", "kernel", "quota", "eviction")
 PROGRAMS = {
     "buffer": "dd if=/dev/zero bs=70M count=1 | sleep 9999",
     # The kernel never kills it: under a low limit, it reads the file from disk again and again.
@@ -49,6 +49,7 @@ def attempts(run_lab, tmp_path_factory):
 def test_the_claims_of_a_stage_hold(attempts, stage):
     judgements = read(attempts[stage], history.read(ROOT / "CLAIM.md")).judgements
     assert {judgement.verdict for judgement in judgements} == {"HELD"}, judgements
+    assert "root=/dev/vda" in attempts[stage].raw()["node-facts.txt"]
 
 
 def test_a_search_finds_the_limits_of_a_killed_and_of_a_thrashing_container(run_lab, tmp_path):

@@ -16,6 +16,8 @@ from tests.kubernetes.conftest import PATIENCE_S
 from tests.kubernetes.kept import IMAGE, build_pod, build_service, keep_cluster
 
 pytestmark = pytest.mark.scenario
+# The API server runs outside the node, so the engine cannot change what it admits.
+on_one_engine = pytest.mark.parametrize("engine", ["default"], indirect=True)
 
 MANIFEST = str(Path(__file__).with_name("two_tiers.yaml"))
 CONNECT = "for address; do nc -w 3 $address -e true 2>/dev/null && echo open || echo closed; done"
@@ -144,6 +146,7 @@ def test_pods_reach_services_but_nothing_behind_the_node(cluster):
     cluster.retry_kubectl("exec", "web-2", "--", "nc", "-w", "3", f"{link_local}%eth0", "22", "-e", "true")
 
 
+@on_one_engine
 @pytest.mark.parametrize("name", PODS)
 def test_the_api_server_refuses_exactly_what_the_lab_refuses_in_the_input(cluster, name):
     result = cluster.try_kubectl("create", "--dry-run=server", "-f", "-", stdin=json.dumps(PODS[name]))
@@ -153,6 +156,7 @@ def test_the_api_server_refuses_exactly_what_the_lab_refuses_in_the_input(cluste
     assert (REASON in result.stderr) != is_allowed
 
 
+@on_one_engine
 @pytest.mark.parametrize("name", CONNECTIONS)
 def test_no_object_names_an_address_outside_the_cluster(cluster, name):
     result = cluster.try_kubectl("create", "--dry-run=server", "-f", "-", stdin=json.dumps(CONNECTIONS[name]))

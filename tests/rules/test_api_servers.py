@@ -172,13 +172,13 @@ def wait_for_quota_admission(server: Server, namespace: str) -> None:
     wait_until(f"the quota of {namespace}", probe, Deadline.after(PATIENCE_S), interval_s=0.2)
 
 
-@pytest.fixture(
-    scope="module",
-    params=[
-        pytest.param((SHARE, "v1.36.5" if has_version("v1.36.5") else NEWEST), id="share"),
-        *(pytest.param((ALL, *cell), id="+".join(cell), marks=pytest.mark.e2e) for cell in CELLS),
-    ],
-)
+def select_servers(cells):
+    """Return the parameters of ``server``: one version for every run, and these cells for `make e2e`."""
+    share = pytest.param((SHARE, "v1.36.5" if has_version("v1.36.5") else NEWEST), id="share")
+    return [share, *(pytest.param((ALL, *cell), id="+".join(cell), marks=pytest.mark.e2e) for cell in cells)]
+
+
+@pytest.fixture(scope="module", params=select_servers(CELLS))
 def server(request, cache, artifacts, tmp_path_factory):
     """A control plane without a node."""
     number, version, *gates = request.param

@@ -15,9 +15,13 @@ from lab.stages.common import admission
 from lab.stages.common.quota_trial import sort_by_turn
 from lab.tools.tryout import adhoc
 from tests.helpers.manifests import parse_workloads
-from tests.rules.test_api_servers import server  # noqa: F401
+from tests.rules.test_api_servers import CELLS, select_servers, server  # noqa: F401
 
-pytestmark = pytest.mark.exhaustive
+UNGATED = [cell for cell in CELLS if len(cell) == 1]
+SERVERS = select_servers([UNGATED[0], UNGATED[-1]])
+"""The oldest and the newest version. The gates of the other cells affect only pod-level resources."""
+
+pytestmark = [pytest.mark.exhaustive, pytest.mark.parametrize("server", SERVERS, indirect=True)]
 
 SPELLINGS = (
     "7", "+7", "-7", "0", "-0", "1.0", "1.", "+1.0", "-1.0", "0.0", "-0.0", "0.5", ".5", "+.5", "5.e2", "1.10", "1e3",

@@ -10,13 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.core.model import NodeError, UsageError
-from lab.nodes import hugepages
-from lab.nodes.contract import NodeOptions
-from lab.nodes.host import Command, Deadline, find_free_ports
-from lab.nodes.local import image, machine, processes
+from lab.core.model import UsageError
+from lab.nodes.host import Command
+from lab.nodes.local import processes
 from lab.nodes.local import provider as local
-from lab.nodes.ssh import KeyPair, SshHost, known_address
 
 OWNER = """
 import sys, time
@@ -96,32 +93,6 @@ def test_a_kept_node_stays_until_it_expires(provider, cache, artifacts):
     assert left_over(provider) == [node_id]
     provider.delete_node(node_id)
     assert processes_of(cache, node_id) == []
-
-
-@pytest.mark.e2e
-def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
-    """Under emulation, since not every machine that runs tests has KVM: one CPU, about a minute."""
-    host_key = KeyPair.make()
-    login = KeyPair.make()
-    machine.write_seed(tmp_path, host_key, login, {})
-    (port,) = find_free_ports(1)
-    host = SshHost(known_address(tmp_path, "127.0.0.1", port, login, host_key), "emulated")
-    child = machine.start_qemu(tmp_path, image.ensure(cache, print), port, NodeOptions(vcpus=1, memory_mib=1024), "tcg")
-    try:
-        machine.wait_booted(tmp_path, [child], Deadline.after(600))
-        host.connect()
-        assert host.run(Command(argv=("systemd-detect-virt",), check=False, timeout_s=60)).stdout == "qemu\n"
-        count = Command(argv=("cat", "/proc/sys/vm/nr_hugepages"))
-        hugepages.reserve(host, {"2Mi": 150})
-        assert host.run(count).stdout == "150\n"
-        host.run(Command(argv=("sh", hugepages.UNDO)))
-        assert host.run(count).stdout == "0\n"
-        with pytest.raises(NodeError, match=r"0 of 1 huge pages.* 1Gi"):
-            hugepages.reserve(host, {"1Gi": 1})
-    finally:
-        host.close()
-        processes.kill_all(tmp_path)
-        child.wait()
 
 
 def test_the_engine_can_be_forced(monkeypatch, tmp_path):
