@@ -103,8 +103,10 @@ test: setup ## run every kind of test, with one case of each matrix; real nodes 
 test-fast: .venv/.tools ## run those of them that need no node
 	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node and not exhaustive' $(PYTEST_FLAGS)
 
+# An emulated node needs a core of its own.
 e2e: setup ## run what `make test` leaves out: all cases, long scenarios, all stages, a fake k3s, QEMU, API servers
-	$(BIN)/pytest -m 'e2e or scenario or exhaustive or hypothesis' --hypothesis-profile=ci $(PYTEST_FLAGS)
+	$(BIN)/python -m compileall -q lab
+	$(BIN)/pytest $(PARALLEL) --maxprocesses=2 -m 'e2e or scenario or exhaustive or hypothesis' --hypothesis-profile=ci $(PYTEST_FLAGS)
 
 lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/ruff check .

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import math
 import os
 from collections.abc import Iterator
@@ -101,27 +100,12 @@ def pytest_collection_finish(session):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def node_slot(request, tmp_path_factory):
-    """Let a file with real components wait until the machine has cores for them. Scenarios mostly wait anyway."""
+def turn(request, tmp_path_factory):
+    """Let a file wait until the machine has room for it. Its nodes can live from its first test to its last."""
     items = [item for item in request.session.items if item.path == request.path]
-    if not any(map(selection.needs_slot, items)):
-        yield
-        return
     # The temporary folders of all workers have the same parent.
-    with selection.hold_slot(tmp_path_factory.getbasetemp().parent / "slots", NODE_SLOTS):
+    with selection.take_turn(items, tmp_path_factory.getbasetemp().parent / "slots", NODE_SLOTS):
         yield
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_protocol(item):
-    """Let no other worker run a test beside one that is marked ``alone``, or beside the fixtures that it sets up."""
-    with Path(__file__).open() as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
-        try:
-            return (yield)
-        finally:
-            # A forked child that outlives the test would keep the lock.
-            fcntl.flock(lock, fcntl.LOCK_UN)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

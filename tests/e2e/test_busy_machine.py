@@ -12,7 +12,7 @@ import pytest
 from tests.conftest import NEWEST
 from tests.kubernetes.kept import build_pod
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 
 SERVE = "echo ok >/tmp/index.html; httpd -f -p 8080 -h /tmp & wait"
 HANDLE_SIGTERM = "trap 'exit 0' TERM; "

@@ -23,7 +23,7 @@ from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
 from tests.tools.tryout.objects.samples import GAUGES
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 
 AFFECTED = "v1.34.12"
 FIXED = "v1.37.1"

@@ -25,7 +25,7 @@ from tests.helpers.engines import Engine
 from tests.helpers.manifests import load_workloads
 from tests.kubernetes.kept import build_pod, keep_cluster
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 
 GROUPS = generate(int(os.environ.get("LAB_TEST_SEED", "1")), 40)
 WORKLOADS = {workload["metadata"]["name"]: workload for group in GROUPS for workload in group}

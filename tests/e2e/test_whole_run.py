@@ -18,8 +18,6 @@ from lab.stages import select
 from tests.conftest import ROOT
 from tests.helpers.captures import EXPERIMENT
 
-pytestmark = pytest.mark.e2e
-
 
 @pytest.fixture
 def start(cache, artifacts, tmp_path):
@@ -37,6 +35,8 @@ def start(cache, artifacts, tmp_path):
     return start
 
 
+@pytest.mark.e2e
+@pytest.mark.alone
 def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
     out, _ = start("run", "--quick").communicate()
     attempts = Store(tmp_path).attempts(quick=True)
@@ -52,6 +52,7 @@ def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
     assert start("gc", "--dry-run").communicate()[0] == "Nothing was left behind.\n"
 
 
+@pytest.mark.scenario
 def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, tmp_path):
     args = ("run", "--stages", "class,kernel")
     store = Store(tmp_path)

@@ -3,7 +3,7 @@
 import fcntl
 import itertools
 import time
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 
 import hypothesis
 
@@ -30,14 +30,19 @@ def list_further_cases(items):
 
 
 def needs_slot(item):
-    return bool(item.get_closest_marker("node")) and not item.get_closest_marker("scenario")
+    """Scenarios mostly wait, and `make e2e` has a core for each worker."""
+    return _has_mark([item], "node") and not _is_long([item])
+
+
+def _is_long(items):
+    return _has_mark(items, "scenario") or _has_mark(items, "e2e")
 
 
 def order_files(items):
     """Return the tests with the files that need a slot spread out, so that a worker seldom waits for one.
 
-    Scenarios are long, and come first. A file with a test that runs alone comes last, because that waits until the
-    other workers are idle.
+    Long tests come first. A file with a test that runs alone comes last, because that waits until the other workers
+    are idle.
     """
     files = list(group_pairs((item.path, item) for item in items).values())
     with_slot = [tests for tests in files if any(map(needs_slot, tests))]
@@ -47,7 +52,7 @@ def order_files(items):
 
     def rank(entry):
         position, tests = entry
-        return _has_mark(tests, "alone"), not _has_mark(tests, "scenario"), position
+        return _has_mark(tests, "alone"), not _is_long(tests), position
 
     return [item for _, tests in sorted(placed, key=rank) for item in tests]
 
@@ -57,9 +62,22 @@ def _has_mark(items, name):
 
 
 @contextmanager
+def take_turn(items, folder, slots):
+    """Wait until the tests of a file may run: alone if one has that mark, and with a slot if one needs it."""
+    folder.mkdir(parents=True, exist_ok=True)
+    with ExitStack() as stack:
+        machine = stack.enter_context((folder / "machine").open("w"))
+        fcntl.flock(machine, fcntl.LOCK_EX if _has_mark(items, "alone") else fcntl.LOCK_SH)
+        # A forked child that outlives the tests would keep the lock.
+        stack.callback(fcntl.flock, machine, fcntl.LOCK_UN)
+        if any(map(needs_slot, items)):
+            stack.enter_context(hold_slot(folder, slots))
+        yield
+
+
+@contextmanager
 def hold_slot(folder, count):
     """Hold one of so many locks, which all processes share."""
-    folder.mkdir(parents=True, exist_ok=True)
     for number in itertools.cycle(range(count)):
         with (folder / str(number)).open("w") as lock:
             if _try_lock(lock):

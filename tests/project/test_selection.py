@@ -48,3 +48,19 @@ def test_a_file_waits_while_all_slots_are_taken(tmp_path, monkeypatch):
         order.append("released")
     third.join()
     assert order == ["released", "third"]
+
+
+@pytest.mark.parametrize(("marks", "is_shared"), [({}, True), ({"alone": ()}, False)])
+def test_one_test_that_runs_alone_keeps_the_machine_for_its_whole_file(tmp_path, marks, is_shared):
+    has_started = threading.Event()
+
+    def run_other_file():
+        with selection.take_turn([build_item("other")], tmp_path, 1):
+            has_started.set()
+
+    other = threading.Thread(target=run_other_file)
+    with selection.take_turn([build_item("file"), build_item("file", **marks)], tmp_path, 1):
+        other.start()
+        assert has_started.wait(60 if is_shared else 0.2) == is_shared
+    other.join()
+    assert has_started.is_set()
