@@ -80,6 +80,8 @@ class Experiment:
     """Errors about a misnamed ``cases.toml``. They stop a run, but stored results remain readable."""
     mistakes: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The invalid quantities and misspelt fields of each pod. They stop only a run that uses the pod."""
+    kinds: Mapping[str, str] = field(default_factory=dict)
+    """The kind of the manifest from which each pod comes."""
     load_error: str = ""
     """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
     source_digest: str = ""
@@ -130,6 +132,7 @@ class Experiment:
             warnings=tuple(warnings),
             misnamed=tuple(misnamed),
             mistakes=mistakes,
+            kinds=manifests.kinds,
             source_digest=hash_folder(path.parent),
         )
 

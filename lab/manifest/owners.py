@@ -53,7 +53,8 @@ def is_partial(owner: Object) -> bool:
     return not all(container.get("image") for container in containers)
 
 
-def is_workload_resource(resource: str) -> bool:
-    """Return whether kubectl takes a word such as ``Job``, ``jobs.batch`` or ``sts`` for a kind of workload."""
+def is_workload_resource(resource: str, own_kind: str = "Pod") -> bool:
+    """Return whether a word such as ``Job``, ``jobs.batch`` or ``sts`` names a built-in workload, or a custom kind."""
     name, _, _ = resource.lower().partition(".")
-    return name in _SHORT_NAMES or any(name.removesuffix("s") == kind.lower() for kind in _KINDS)
+    kinds = {*_KINDS, own_kind} - {"Pod"}
+    return name in _SHORT_NAMES or any(name.removesuffix("s") == kind.lower() for kind in kinds)

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from lab.manifest.owners import is_workload_resource
 
 
-def explain_replaced(target: str | None, pods: Collection[str]) -> str:
-    """Return why a patch cannot reach its ``object``, such as ``jobs.batch/queued``, or an empty string."""
+def explain_replaced(target: str | None, pods: Collection[str], kinds: Mapping[str, str] = {}) -> str:
+    """Return why a patch cannot reach its ``object``, such as ``jobs.batch/queued``, or an empty string.
+
+    Only ``kinds``, by pod, tells a custom workload. A stored attempt does not have them.
+    """
     resource, _, name = (target or "").partition("/")
-    if not is_workload_resource(resource) or name not in pods:
+    if not is_workload_resource(resource, kinds.get(name, "Pod")) or name not in pods:
         return ""
     return (
         f'the lab creates only a pod in place of {target}: patch that with pod = "{name}", '

@@ -48,7 +48,7 @@ def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> Non
         containers = cases[name].containers
         if action and action.container not in (None, *containers):
             raise UsageError(f"unknown container {action.container!r}; available: {', '.join(containers)}")
-    if step.patch and (problem := explain_replaced(step.patch.object, experiment.pods)):
+    if step.patch and (problem := explain_replaced(step.patch.object, experiment.pods, experiment.kinds)):
         raise UsageError(problem)
     if step.press:
         parse_memory_bytes(step.press.available)

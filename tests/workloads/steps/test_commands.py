@@ -163,10 +163,17 @@ spec: {suspend: true, template: {spec: {restartPolicy: Never, containers: [{name
 """
 
 
-@pytest.mark.parametrize("target", ["job/queued", "Job/queued", "jobs.batch/queued"])
-def test_a_patch_of_a_workload_that_the_lab_replaces_is_refused(tmp_path, target):
+ROLLOUT = JOB.replace("batch/v1", "argoproj.io/v1alpha1").replace("Job", "Rollout")
+
+
+@pytest.mark.parametrize(
+    ("manifest", "target"),
+    [(JOB, "job/queued"), (JOB, "Job/queued"), (JOB, "jobs.batch/queued"), (ROLLOUT, "rollouts.argoproj.io/queued")],
+    ids=["singular", "kind", "with its group", "custom"],
+)
+def test_a_patch_of_a_workload_that_the_lab_replaces_is_refused(tmp_path, manifest, target):
     (tmp_path / "manifests").mkdir()
-    (tmp_path / "manifests/job.yaml").write_text(JOB)
+    (tmp_path / "manifests/job.yaml").write_text(manifest)
     steps = [{"name": "start", "apply": "queued"}, {"name": "place", "patch": {"object": target, "body": {}}}]
     experiment = replace(Experiment.load(tmp_path), step_tables=steps)
     with pytest.raises(UsageError, match=f"step 'place': the lab creates only a pod in place of {target}: .*--keep"):
