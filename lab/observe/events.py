@@ -13,6 +13,7 @@ from lab.manifest.workloads import Object, list_mappings
 from lab.rules import messages
 
 _CONTAINER_PATH = re.compile(r"spec\.\w*[cC]ontainers\{(.*)\}")
+_DEFINITE_ANSWERS = (messages.CLIENT_ERROR, messages.WRONG_PROTOCOL, messages.MISSING_EXECUTABLE)
 _EXEC_WRAPPER = re.compile(r"rpc error: .*?OCI runtime exec failed: (exec failed: )?")
 
 
@@ -95,8 +96,8 @@ def _add_failed_probe(event: ApiEvent) -> ApiEvent:
     if not could_run and messages.CONTAINER_ENDED.search(message):
         return event
     is_node_fault = any(words in message for words in messages.RUNTIME_FAULTS)
-    has_answer = messages.CLIENT_ERROR.search(message) or messages.MISSING_EXECUTABLE.search(message)
-    is_definite = bool(has_answer) if could_run else not is_node_fault
+    has_answer = any(pattern.search(message) for pattern in _DEFINITE_ANSWERS)
+    is_definite = has_answer if could_run else not is_node_fault
     message = _EXEC_WRAPPER.sub("", message).strip(": \n")
     probe = Probe(match[1].lower())
     return replace(event, failed_probe=probe, could_run=could_run, is_definite=is_definite, message=message)

@@ -25,6 +25,8 @@ from lab.workloads.watch.wording import describe_outcome
 
 LIMIT_S = 300
 """The watch is not extended beyond this time after the creation of the first pod."""
+RULE_VERSION = 2
+"""It is in the stamp. Increment it if a watch can end at another time than before."""
 INTERVAL_S = 2
 ANSWER_S = 20
 """How long the lab may take to read the pods after Ctrl-C."""
@@ -46,8 +48,7 @@ def has_settled(watch: Round, name: str, expected: Expectations, remaining_s: fl
 
 def _list_due(assessment: Assessment) -> tuple[Indication, ...]:
     """Return the reservations that a watch of up to :data:`LIMIT_S` can decide."""
-    awaited = [item for item in assessment.awaited if item in assessment.reservations]
-    return tuple(item for item in awaited if (item.soonest_s or item.needed_s or 0) <= LIMIT_S)
+    return tuple(item for item in assessment.reservations if 0 < (item.soonest_s or item.needed_s or 0) <= LIMIT_S)
 
 
 def describe_wait(watch: Round, name: str, assessment: Assessment, remaining_s: float) -> str:

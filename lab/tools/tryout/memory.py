@@ -43,10 +43,13 @@ class Growth:
     seconds: float
     final_mib: float | None = None
     """Where it will end, if it only fills shared memory of a fixed size."""
+    lag_s: float = 0.0
+    """How long before the end of those seconds it had reached ``to_mib``."""
 
     def extrapolate(self, seconds: float) -> float:
         """Return where it will be after so many more seconds at the same rate."""
-        level_mib = self.to_mib + seconds * (self.to_mib - self.from_mib) / self.seconds
+        mib_per_s = (self.to_mib - self.from_mib) / (self.seconds - self.lag_s)
+        level_mib = self.to_mib + (self.lag_s + seconds) * mib_per_s
         return level_mib if self.final_mib is None else min(level_mib, self.final_mib)
 
     def describe(self) -> str:
@@ -116,21 +119,29 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     return replace(growth, final_mib=private_mib + max(sizes))
 
 
-def find_trend(samples: Sequence[Sample]) -> Growth | None:
+def find_exhausting(samples: Sequence[Sample], limit_mib: float, within_s: float) -> Growth | None:
+    """Return a rise that would reach a limit within a time: the recent one, or else that of the floor."""
+    if len(samples) < LEAST_SAMPLES:
+        return None
+    growth = find_growth(samples)
+    trend = _find_trend(samples, growth.final_mib if growth else None)
+    return next((rise for rise in (growth, trend) if rise and rise.extrapolate(within_s) >= limit_mib), None)
+
+
+def _find_trend(samples: Sequence[Sample], final_mib: float | None) -> Growth | None:
     """Return by how much the floor has risen after the first third of the samples, which is left to the start.
 
     This looks further back than :func:`find_growth`, so it also sees a leak in rare steps or under a sawtooth.
     """
-    if len(samples) < LEAST_SAMPLES:
-        return None
     later = samples[len(samples) // 3 :]
+    last = later[-(len(later) // 4) :]
     from_mib = min(sample.used_mib for sample in later[: len(later) // 2])
-    to_mib = min(sample.used_mib for sample in later[-(len(later) // 4) :])
+    to_mib = min(sample.used_mib for sample in last)
     if to_mib - from_mib <= max(NOISE_MIB, NOISE_SHARE * to_mib):
         return None
-    growth = find_growth(samples)
     seconds = later[-1].time_s - later[0].time_s
-    return Growth(from_mib=from_mib, to_mib=to_mib, seconds=seconds, final_mib=growth.final_mib if growth else None)
+    lag_s = last[-1].time_s - last[0].time_s
+    return Growth(from_mib=from_mib, to_mib=to_mib, seconds=seconds, final_mib=final_mib, lag_s=lag_s)
 
 
 def _find_rise(samples: Sequence[Sample], least_noise_mib: float = 0) -> Growth | None:

@@ -123,9 +123,8 @@ class Round:
         limited = [(samples, watched.containers[name].usage) for name, samples in self.list_running(pod).items()]
         limited.append((list(self.list_samples(pod, POD_LEVEL)), watched.usage))
         for samples, usage in limited:
-            trend = memory.find_trend(samples)
-            if trend and usage.limit_mib and trend.extrapolate(within_s) >= usage.limit_mib:
-                return trend
+            if usage.limit_mib and (growth := memory.find_exhausting(samples, usage.limit_mib, within_s)):
+                return growth
         return None
 
     def find_thrashing(self, pod: str, container: str) -> Thrashing | None:

@@ -122,7 +122,7 @@ class WatchedContainer(ContainerRecord):
 
     @property
     def is_at_fault(self) -> bool:
-        """Whether it has failed in a way that no starved node explains: by an OOM kill, or by its own exit."""
+        """Whether it has failed in a way that no starved node explains: by an OOM kill, its own exit or its hook."""
         if self.starvation is None or not self.has_failed:
             return self.has_failed
         signalled = {event.container_id for event in self.events if event.kind is Kind.SIGNALLED}
@@ -131,7 +131,7 @@ class WatchedContainer(ContainerRecord):
         ended -= {state.id for state in terminations if state.meaning.has_timed_out}
         probe_kills = sum(event.count for event in self.events if event.kind is Kind.PROBE_KILL)
         has_own_exit = len(ended) > max(len(ended & signalled), probe_kills)
-        return has_own_exit or self.find(Kind.OOM_KILL) is not None
+        return has_own_exit or self.has_failed_hook or self.find(Kind.OOM_KILL) is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

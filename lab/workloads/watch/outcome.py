@@ -558,9 +558,12 @@ def _find_last_ready_s(pod: WatchedPod) -> float:
 
 
 def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indication]:
-    indications = [
-        Indication(Cause.PROBE_ERROR, name) for name, item in pod.containers.items() if item.find(Kind.PROBE_ERROR)
-    ]
+    # The next attempt may run, but no duration is sure to decide that.
+    retries_s = {
+        item.container: item.soonest_s for item in _list_open_probes(pod, ProbeState.ERRORED, Cause.PROBE_ERROR)
+    }
+    errored = [name for name, container in pod.containers.items() if container.find(Kind.PROBE_ERROR)]
+    indications = [Indication(Cause.PROBE_ERROR, name, soonest_s=retries_s.get(name)) for name in errored]
     indications += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
     indications += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
     if pod.storage_due_s and pod.started_s:

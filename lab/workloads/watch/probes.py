@@ -72,6 +72,8 @@ class ProbeState(enum.Enum):
     """It has failed, and its next result may be late or dropped."""
     NOT_SEEN = enum.auto()
     """It may not have run yet."""
+    ERRORED = enum.auto()
+    """Its last attempt could not run, so it has had no result yet."""
     UNREPORTED = enum.auto()
     """It has run, but the kubelet would have dropped the event of a failure."""
 
@@ -114,9 +116,12 @@ def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> 
         held_s = (life.ready_s or life.end_s) if read_schedule(container, Probe.STARTUP) else 0
         first_s = max(life.started_s + liveness.delay_s, held_s)
         failed_s = _find_last_failure(Probe.LIVENESS, events, life.started_s, life)
+        errored_s = _find_last_failure(Probe.LIVENESS, events, life.started_s, life, Kind.PROBE_ERROR)
         if failed_s is not None:
             found.append(_judge(Probe.LIVENESS, liveness, ProbeState.FAILING, failed_s, life))
-        elif not any(event.kind is Kind.PROBE_ERROR and event.probe is Probe.LIVENESS for event in events):
+        elif errored_s is not None:
+            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.ERRORED, errored_s, life))
+        else:
             found.append(_judge(Probe.LIVENESS, liveness, ProbeState.NOT_SEEN, first_s, life))
     readiness = read_schedule(container, Probe.READINESS)
     # Its failures are normal until it first passes.
@@ -138,8 +143,10 @@ def _find_shared_failures(container: Object, life: Life) -> Iterator[OpenProbe]:
             yield item
 
 
-def _find_last_failure(probe: Probe, events: Sequence[Event], since_s: float, life: Life) -> float | None:
-    times = [event.time_s or life.end_s for event in events if event.kind is Kind.PROBE_FAILED and event.probe is probe]
+def _find_last_failure(
+    probe: Probe, events: Sequence[Event], since_s: float, life: Life, kind: Kind = Kind.PROBE_FAILED
+) -> float | None:
+    times = [event.time_s or life.end_s for event in events if event.kind is kind and event.probe is probe]
     return max((time_s for time_s in times if time_s >= since_s), default=None)
 
 

@@ -12,6 +12,7 @@ from lab.core.model import Interrupted
 from lab.observe.events import Probe
 from lab.observe.starvation import LOAD_FILE
 from lab.tools.tryout import extension, memory, rounds, storage
+from lab.tools.tryout.output import advice
 from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
 from lab.workloads.common.timeline import Event, Kind, parse_time
@@ -170,8 +171,56 @@ def test_the_trend_of_a_leak_reaches_the_limit_at_every_look(find_mib, is_leak):
     samples = [
         memory.Sample(time_s=second, instance="a", used_mib=find_mib(second), cache_mib=0) for second in range(80)
     ]
-    trends = {seconds: memory.find_trend(samples[:seconds]) for seconds in range(31, 80)}
-    assert {bool(trend) and trend.extrapolate(300 - seconds) >= 128 for seconds, trend in trends.items()} == {is_leak}
+    assert {bool(memory.find_exhausting(samples[:end], 128, 300 - end)) for end in range(31, 80)} == {is_leak}
+
+
+@pytest.mark.parametrize(
+    ("find_mib", "limit_mib", "is_reached"),
+    [
+        (lambda second: 5 + second, 300, True),
+        (lambda second: 5 + second, 310, False),
+        (lambda second: 5 + second + (50 if second % 5 == 4 else 0), 300, True),
+        (lambda second: 5 + 8 * max(0, second - 26), 128, True),
+    ],
+    ids=["just in time", "just too late", "under peaks", "a late rise"],
+)
+def test_a_leak_is_extrapolated_at_its_real_rate(find_mib, limit_mib, is_reached):
+    samples = [
+        memory.Sample(time_s=second, instance="a", used_mib=find_mib(second), cache_mib=0) for second in range(30)
+    ]
+    assert bool(memory.find_exhausting(samples, limit_mib, 270)) == is_reached
+
+
+def test_the_answer_after_an_interrupted_wait_names_the_leak_that_was_awaited():
+    item = find_pod("ready-1", {"spec.containers.0.resources": {"limits": {"memory": "128Mi"}}})
+    sample = {"kind": "sample", "cache": 0, "uid": item["metadata"]["uid"], "container": "app", "id": "app"}
+    samples = [sample | {"t": second, "used": (20 + second + 5 * (second % 7)) << 20} for second in range(37)]
+    watch = replace(preview(item, samples=samples), extended_s=7)
+
+    assert not extension.has_settled(watch, "ready-1", BARE_POD, 260)
+    (caveat,) = advice._iter_memory_caveats(watch, "ready-1", decide(watch.pods["ready-1"]))
+    assert caveat.startswith("its memory is rising towards its limit")
+
+
+@pytest.mark.parametrize(("age_s", "is_unsettled"), [(1, True), (10, False)])
+def test_a_liveness_probe_that_cannot_run_yet_has_not_been_judged(age_s, is_unsettled):
+    probe = {"exec": {"command": ["/tmp/check"]}, "periodSeconds": 3}
+    item = find_pod("ready-1", {"spec.containers.0.livenessProbe": probe})
+    message = "Liveness probe errored and resulted in unknown state: stat /tmp/check: no such file or directory"
+    moment = datetime.fromtimestamp(END_S - age_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    pod = preview(item, add_event(item, "Unhealthy", message, lastTimestamp=moment)).pods["ready-1"]
+
+    assert is_awaited(pod) == is_unsettled
+    assert describe_outcome(pod).endswith(
+        "watched, but a probe of container app could not run, and the kubelet ignored that"
+    )
+    assert decide(pod).awaited == [], "no duration is advised"
+
+
+def test_a_starved_node_does_not_hide_a_failed_hook():
+    events = add_event(find_pod("never-ready-7"), "FailedPostStartHook", "PostStartHook failed")
+    pod = stage.parse(starve(WATCH | {"events-1.json": events}, END_S)).runs[0]["never-ready-7"]
+    assert describe_outcome(pod) == "container app was killed after its postStart hook failed"
 
 
 def test_a_readiness_gate_and_a_kill_that_missing_peers_may_excuse_are_not_awaited():
@@ -200,7 +249,7 @@ def test_memory_is_awaited_if_its_trend_reaches_the_limit_within_the_watch(owner
 
     assert extension.has_settled(watch, "ready-1", Expectations(), 270) != is_unsettled
     state = extension.describe_wait(watch, "ready-1", decide(watch.pods["ready-1"]), 270)
-    assert (state == "its memory is rising towards its limit: 15 to 30 MiB in the last 19 s") == is_unsettled
+    assert (state == "its memory is rising towards its limit: 24 to 34 MiB in the last 10 s") == is_unsettled
 
 
 def test_a_failing_liveness_probe_is_awaited_after_the_loss_of_readiness():
@@ -454,6 +503,8 @@ def test_a_probed_port_on_which_the_pod_never_listened_is_named(listening, is_na
     [
         ("failed: HTTP probe failed with statuscode: 404", False),
         ("errored and resulted in unknown state: stat /tmp/check: no such file or directory", False),
+        ('failed: Get "https://10.0.0.2:80/": http: server gave HTTP response to HTTPS client', False),
+        ('failed: Get "http://10.0.0.2:80/": net/http: malformed HTTP response "-ERR"', False),
         ("failed: sh: curl: not found", False),
         ("failed: HTTP probe failed with statuscode: 503", True),
         ('failed: Get "http://10.0.0.2:80/": context deadline exceeded', True),

@@ -93,7 +93,8 @@ def build_extended_stage(workloads: Sequence[Workload]) -> Stage:
         _collect_shutdown(ctx)
 
     def params(options: Options) -> JSON:
-        return {**LIFE_STAGE.params(options), "extends_to_s": extension.LIMIT_S, "until": "settled"}
+        waiting = {"extends_to_s": extension.LIMIT_S, "until": "settled", "settling_rule": extension.RULE_VERSION}
+        return {**LIFE_STAGE.params(options), **waiting}
 
     return replace(LIFE_STAGE, collect=collect, params=params, checkpoint=rounds.EXTENSION_FILE)
 

@@ -15,6 +15,7 @@ from lab.manifest.workloads import list_mappings
 from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes
 from lab.terminal import console
+from lab.tools.tryout.extension import LIMIT_S
 from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
 from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
@@ -136,8 +137,13 @@ def _iter_memory_caveats(watch: Round, pod: str, assessment: Assessment) -> Iter
         thrashing = watch.find_thrashing(pod, name)
         assert thrashing is not None
         yield f"container {name} is short of memory: it {thrashing.describe()}"
-    for name, growth in watch.find_growth(pod).items():
+    rising = watch.find_growth(pod)
+    for name, growth in rising.items():
         yield f"the memory of container {name} is still rising: {growth.describe()}"
+    if assessment.outcome is Outcome.READY and watch.extended_s and not rising:
+        # Ctrl-C can end the wait for this.
+        if trend := watch.find_exhausting(pod, LIMIT_S - watch.watched_s):
+            yield f"its memory is rising towards its limit: {trend.describe()}"
     if assessment.outcome is Outcome.READY and watch.list_undersampled(pod):
         yield "the watch was too short to tell whether its memory is still rising"
 
