@@ -13,6 +13,7 @@ from lab.nodes.local import provider
 from lab.observe import starvation
 from lab.stages import qos_class
 from lab.stages.common import context, startup
+from lab.stages.eviction import stage as eviction
 from lab.workloads.watch import collect
 
 if __name__ == "__main__":
@@ -24,5 +25,8 @@ if __name__ == "__main__":
     startup.SLOW_CONFIRM_S *= slowdown
     for module in (context, collect, qos_class):
         module.POD_START_S *= slowdown
+    if slowdown > 1:
+        # Frequent statistics kept an emulated kubelet so busy that reading them timed out.
+        eviction.FAST_STATISTICS = ()
     starvation.LEAST_WAIT_S = math.inf
     start()
