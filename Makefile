@@ -19,6 +19,9 @@ ifneq ($(ARTIFACTS),)
 export LAB_ARTIFACTS := $(ARTIFACTS)
 endif
 
+# Otherwise every worker of pytest compiles all tests, and each of hundreds of starts of `lab` compiles the lab.
+unexport PYTHONDONTWRITEBYTECODE
+
 BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable
 INSTALL_PACKAGES := sh scripts/install-packages.sh
@@ -95,9 +98,7 @@ experiments: packages .venv/.installed ## run every experiment on VERSIONS, on l
 summary: .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)
 
-# The tests start `lab` hundreds of times. With PYTHONDONTWRITEBYTECODE, each start would compile it again.
 test: setup ## run every kind of test, with one case of each matrix; real nodes use cached binaries or LAB_ARTIFACTS
-	$(BIN)/python -m compileall -q lab
 	$(BIN)/pytest $(PARALLEL) $(PYTEST_FLAGS)
 
 test-fast: .venv/.tools ## run those of them that need no node
@@ -105,7 +106,6 @@ test-fast: .venv/.tools ## run those of them that need no node
 
 # An emulated node needs a core of its own.
 e2e: setup ## run what `make test` leaves out: all cases, long scenarios, all stages, a fake k3s, QEMU, API servers
-	$(BIN)/python -m compileall -q lab
 	$(BIN)/pytest $(PARALLEL) --maxprocesses=2 -m 'e2e or scenario or exhaustive or hypothesis' --hypothesis-profile=ci $(PYTEST_FLAGS)
 
 lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
