@@ -557,12 +557,19 @@ def _find_last_ready_s(pod: WatchedPod) -> float:
     return max(times, default=pod.end_s)
 
 
+def _has_ignored_error(pod: WatchedPod, container: WatchedContainer) -> bool:
+    """When the pod became ready, its startup and readiness probes had run, whatever their earlier errors."""
+    ready_s = _find_last_ready_s(pod)
+    errors = [event for event in container.events if event.kind is Kind.PROBE_ERROR]
+    return any(event.probe is Probe.LIVENESS or (event.time_s or ready_s) >= ready_s for event in errors)
+
+
 def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Indication]:
     # The next attempt may run, but no duration is sure to decide that.
     retries_s = {
         item.container: item.soonest_s for item in _list_open_probes(pod, ProbeState.ERRORED, Cause.PROBE_ERROR)
     }
-    errored = [name for name, container in pod.containers.items() if container.find(Kind.PROBE_ERROR)]
+    errored = [name for name, container in pod.containers.items() if _has_ignored_error(pod, container)]
     indications = [Indication(Cause.PROBE_ERROR, name, soonest_s=retries_s.get(name)) for name in errored]
     indications += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
     indications += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)

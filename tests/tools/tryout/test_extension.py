@@ -217,6 +217,20 @@ def test_a_liveness_probe_that_cannot_run_yet_has_not_been_judged(age_s, is_unse
     assert decide(pod).awaited == [], "no duration is advised"
 
 
+@pytest.mark.parametrize(
+    ("probe", "after_ready_s", "is_plain"), [("Startup", -2, True), ("Readiness", -2, True), ("Readiness", 5, False)]
+)
+def test_the_error_of_a_probe_that_has_since_passed_is_no_reservation(probe, after_ready_s, is_plain):
+    item = find_pod("ready-1")
+    time_s = WATCHED["ready-1"].find_first_s(Kind.READY) + after_ready_s
+    moment = datetime.fromtimestamp(time_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    message = f"{probe} probe errored and resulted in unknown state: stat /tmp/check: no such file or directory"
+    pod = preview(item, add_event(item, "Unhealthy", message, lastTimestamp=moment)).pods["ready-1"]
+
+    assert pod.containers["app"].find(Kind.PROBE_ERROR)
+    assert decide(pod).is_plain == is_plain
+
+
 def test_a_starved_node_does_not_hide_a_failed_hook():
     events = add_event(find_pod("never-ready-7"), "FailedPostStartHook", "PostStartHook failed")
     pod = stage.parse(starve(WATCH | {"events-1.json": events}, END_S)).runs[0]["never-ready-7"]
