@@ -17,7 +17,7 @@ def provider(cache, artifacts):
 
 
 @pytest.fixture(scope="module")
-def node(provider, node_slot):
+def node(provider, turn):
     with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
         shared_node.set_up()
         yield shared_node
