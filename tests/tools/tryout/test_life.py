@@ -167,7 +167,7 @@ def test_the_history_has_each_change_once_and_is_bounded():
     assert messages == [str(number) for number in range(MOST_CHANGES)]
 
 
-@pytest.mark.scenario
+@pytest.mark.e2e
 @pytest.mark.alone
 def test_on_a_real_node(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))

@@ -49,7 +49,7 @@ def test_a_version_that_alone_had_no_services_is_named(has_services):
     assert "without Services or DNS on v1.37.1 only" in describe_network(has_services)
 
 
-@pytest.mark.scenario
+@pytest.mark.e2e
 @pytest.mark.alone
 def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys, caplog):
     # This restores the level that --verbose sets.
