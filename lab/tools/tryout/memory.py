@@ -119,27 +119,32 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     return replace(growth, final_mib=private_mib + max(sizes))
 
 
-def find_exhausting(samples: Sequence[Sample], limit_mib: float, within_s: float) -> Growth | None:
-    """Return a rise that would reach a limit within a time: the recent one, or else that of the floor."""
+def find_exhausting(samples: Sequence[Sample], limit_mib: float, within_s: float, ready_s: float = 0) -> Growth | None:
+    """Return a rise that would reach a limit within a time: the recent one, or else that of the floor after the start.
+
+    The start takes the first third of the samples, and lasts at least until the pod became ready at ``ready_s``.
+    """
     if len(samples) < LEAST_SAMPLES:
         return None
     growth = find_growth(samples)
-    trend = _find_trend(samples, growth.final_mib if growth else None)
+    after_start = [sample for sample in samples[len(samples) // 3 :] if sample.time_s >= ready_s]
+    trend = _find_trend(after_start, growth.final_mib if growth else None)
     return next((rise for rise in (growth, trend) if rise and rise.extrapolate(within_s) >= limit_mib), None)
 
 
 def _find_trend(samples: Sequence[Sample], final_mib: float | None) -> Growth | None:
-    """Return by how much the floor has risen after the first third of the samples, which is left to the start.
+    """Return by how much the floor has risen.
 
     This looks further back than :func:`find_growth`, so it also sees a leak in rare steps or under a sawtooth.
     """
-    later = samples[len(samples) // 3 :]
-    last = later[-(len(later) // 4) :]
-    from_mib = min(sample.used_mib for sample in later[: len(later) // 2])
+    if len(samples) < LEAST_SAMPLES:
+        return None
+    last = samples[-(len(samples) // 4) :]
+    from_mib = min(sample.used_mib for sample in samples[: len(samples) // 2])
     to_mib = min(sample.used_mib for sample in last)
     if to_mib - from_mib <= max(NOISE_MIB, NOISE_SHARE * to_mib):
         return None
-    seconds = later[-1].time_s - later[0].time_s
+    seconds = samples[-1].time_s - samples[0].time_s
     lag_s = last[-1].time_s - last[0].time_s
     return Growth(from_mib=from_mib, to_mib=to_mib, seconds=seconds, final_mib=final_mib, lag_s=lag_s)
 

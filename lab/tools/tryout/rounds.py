@@ -19,7 +19,9 @@ from lab.stages.common.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
 from lab.tools.tryout.traffic import Ports, Traffic, is_idle, parse_ports, parse_traffic
+from lab.workloads.common.timeline import Kind
 from lab.workloads.watch.observation import Usage, WatchedPod
+from lab.workloads.watch.outcome import ROUNDING_S
 from lab.workloads.watch.parser import parse
 
 SCRIPT = "pod_memory.py"
@@ -122,8 +124,9 @@ class Round:
         watched = self.pods[pod]
         limited = [(samples, watched.containers[name].usage) for name, samples in self.list_running(pod).items()]
         limited.append((list(self.list_samples(pod, POD_LEVEL)), watched.usage))
+        ready_s = (watched.find_first_s(Kind.READY) or 0) + ROUNDING_S
         for samples, usage in limited:
-            if usage.limit_mib and (growth := memory.find_exhausting(samples, usage.limit_mib, within_s)):
+            if usage.limit_mib and (growth := memory.find_exhausting(samples, usage.limit_mib, within_s, ready_s)):
                 return growth
         return None
 

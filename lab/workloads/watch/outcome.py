@@ -225,6 +225,9 @@ def _may_need_peers(pod: WatchedPod, assessment: Assessment) -> bool:
     is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
     if peers is Peers.NONE or is_alone_in_a_cluster or not assessment.indications:
         return False
+    names = [indication.container for indication in assessment.indications if indication.container]
+    if any(has_definite_failure(pod.containers[name].events) for name in names):
+        return False
     return all(indication.cause in _UP_TO_THE_PROGRAM for indication in assessment.indications)
 
 
@@ -496,6 +499,9 @@ def _find_silent_probe(pod: WatchedPod, name: str) -> Indication | None:
     is_plain = not startup and not schedule.delay_s and schedule.successes == 1
     cause = Cause.YOUNG_KUBELET if is_plain and LAG_S < running_s < schedule.period_s else Cause.NO_PROBE_RESULT
     needed_s = schedule.delay_s + schedule.compute_time_s(schedule.successes)
+    if startup and running_s > startup.allowance_s + needed_s:
+        # The failures of a startup probe can use up the kubelet's events, but a pass would be in the status by now.
+        return None
     return Indication(cause, name, probe=probe, needed_s=needed_s, schedule=schedule)
 
 

@@ -120,7 +120,9 @@ def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> 
         if failed_s is not None:
             found.append(_judge(Probe.LIVENESS, liveness, ProbeState.FAILING, failed_s, life))
         elif errored_s is not None:
-            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.ERRORED, errored_s, life))
+            # The kubelet does not react to an error, so without its events nothing shows that the errors have ended.
+            since_s = life.end_s if life.has_dropped_events else errored_s
+            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.ERRORED, since_s, life))
         else:
             found.append(_judge(Probe.LIVENESS, liveness, ProbeState.NOT_SEEN, first_s, life))
     readiness = read_schedule(container, Probe.READINESS)

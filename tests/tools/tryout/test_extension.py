@@ -21,7 +21,7 @@ from lab.workloads.watch.expectations import Expectations, Peers, read_expectati
 from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import BARE_POD, Outcome, decide
 from lab.workloads.watch.parser import build_preview
-from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
+from lab.workloads.watch.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 from lab.workloads.watch.wording import describe_outcome
 from tests.helpers.load import starve
 from tests.helpers.manifests import load_workloads
@@ -30,6 +30,7 @@ from tests.helpers.raw import edit_pod, read_raw
 WATCH = read_raw("tests/data/captures/watch/raw")
 WATCHED = stage.parse(WATCH).runs[0]
 END_S = WATCHED["ready-1"].end_s
+READY_S = WATCHED["ready-1"].find_first_s(Kind.READY)
 JOB = Expectations(is_job=True)
 QUIET = json.dumps({"kind": "start", "asks_for_contention": False})
 SAMPLES_START = {"kind": "start", "program": "pod-memory", "version": 1}
@@ -191,10 +192,21 @@ def test_a_leak_is_extrapolated_at_its_real_rate(find_mib, limit_mib, is_reached
     assert bool(memory.find_exhausting(samples, limit_mib, 270)) == is_reached
 
 
+@pytest.mark.parametrize(("loaded_s", "has_settled"), [(0, True), (4, False)])
+def test_what_a_server_loads_before_it_is_ready_is_no_leak(loaded_s, has_settled):
+    item = find_pod("ready-1", {"spec.containers.0.resources": {"limits": {"memory": "128Mi"}}})
+    sample = {"kind": "sample", "cache": 0, "uid": item["metadata"]["uid"], "container": "app", "id": "app"}
+    levels_mib = {second: 62 if second > loaded_s else 2 for second in range(-40, 32)}
+    samples = [sample | {"t": READY_S + second, "used": mib << 20} for second, mib in levels_mib.items()]
+
+    assert extension.has_settled(preview(item, samples=samples), "ready-1", BARE_POD, 228) == has_settled
+
+
 def test_the_answer_after_an_interrupted_wait_names_the_leak_that_was_awaited():
     item = find_pod("ready-1", {"spec.containers.0.resources": {"limits": {"memory": "128Mi"}}})
     sample = {"kind": "sample", "cache": 0, "uid": item["metadata"]["uid"], "container": "app", "id": "app"}
-    samples = [sample | {"t": second, "used": (20 + second + 5 * (second % 7)) << 20} for second in range(37)]
+    levels_mib = [20 + second + 5 * (second % 7) for second in range(37)]
+    samples = [sample | {"t": READY_S + second, "used": mib << 20} for second, mib in enumerate(levels_mib)]
     watch = replace(preview(item, samples=samples), extended_s=7)
 
     assert not extension.has_settled(watch, "ready-1", BARE_POD, 260)
@@ -202,13 +214,13 @@ def test_the_answer_after_an_interrupted_wait_names_the_leak_that_was_awaited():
     assert caveat.startswith("its memory is rising towards its limit")
 
 
-@pytest.mark.parametrize(("age_s", "is_unsettled"), [(1, True), (10, False)])
-def test_a_liveness_probe_that_cannot_run_yet_has_not_been_judged(age_s, is_unsettled):
+@pytest.mark.parametrize(("age_s", "count", "is_unsettled"), [(1, 1, True), (10, 1, False), (15, EVENT_BURST, True)])
+def test_a_liveness_probe_that_cannot_run_yet_has_not_been_judged(age_s, count, is_unsettled):
     probe = {"exec": {"command": ["/tmp/check"]}, "periodSeconds": 3}
     item = find_pod("ready-1", {"spec.containers.0.livenessProbe": probe})
     message = "Liveness probe errored and resulted in unknown state: stat /tmp/check: no such file or directory"
     moment = datetime.fromtimestamp(END_S - age_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    pod = preview(item, add_event(item, "Unhealthy", message, lastTimestamp=moment)).pods["ready-1"]
+    pod = preview(item, add_event(item, "Unhealthy", message, lastTimestamp=moment, count=count)).pods["ready-1"]
 
     assert is_awaited(pod) == is_unsettled
     assert describe_outcome(pod).endswith(
@@ -222,7 +234,7 @@ def test_a_liveness_probe_that_cannot_run_yet_has_not_been_judged(age_s, is_unse
 )
 def test_the_error_of_a_probe_that_has_since_passed_is_no_reservation(probe, after_ready_s, is_plain):
     item = find_pod("ready-1")
-    time_s = WATCHED["ready-1"].find_first_s(Kind.READY) + after_ready_s
+    time_s = READY_S + after_ready_s
     moment = datetime.fromtimestamp(time_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     message = f"{probe} probe errored and resulted in unknown state: stat /tmp/check: no such file or directory"
     pod = preview(item, add_event(item, "Unhealthy", message, lastTimestamp=moment)).pods["ready-1"]
@@ -257,7 +269,7 @@ def test_memory_is_awaited_if_its_trend_reaches_the_limit_within_the_watch(owner
     item = find_pod("ready-1", {"spec.containers.0.resources": {}, f"{owner}.resources": {"limits": {"memory": limit}}})
     samples = []
     for second in range(30):
-        usage = {"kind": "sample", "t": second, "used": (5 + second * mib_per_s) << 20, "cache": 0}
+        usage = {"kind": "sample", "t": READY_S + second, "used": (5 + second * mib_per_s) << 20, "cache": 0}
         samples += [usage | {"uid": item["metadata"]["uid"], "container": name, "id": name} for name in ("app", "")]
     watch = preview(item, samples=samples)
 
@@ -525,10 +537,25 @@ def test_a_probed_port_on_which_the_pod_never_listened_is_named(listening, is_na
         ("failed: dial tcp 10.0.0.2:80: connect: connection refused", True),
     ],
 )
-def test_a_starved_node_excuses_only_what_it_can_cause(result, is_excused):
+def test_a_starved_node_and_missing_peers_excuse_only_what_they_can_cause(result, is_excused):
     events = add_event(find_pod("never-ready-7"), "Unhealthy", f"Readiness probe {result}")
-    pod = stage.parse(starve(WATCH | {"events-1.json": events}, END_S)).runs[0]["never-ready-7"]
-    assert decide(pod).outcome is (Outcome.UNKNOWN if is_excused else Outcome.NOT_READY)
+    raw = WATCH | {"events-1.json": events}
+    starved = stage.parse(starve(raw, END_S)).runs[0]["never-ready-7"]
+    member = stage.parse(raw).runs[0]["never-ready-7"]
+    outcome = Outcome.UNKNOWN if is_excused else Outcome.NOT_READY
+
+    assert decide(starved).outcome is outcome
+    assert decide(member, Expectations(pods=3, peers=Peers.NAMED)).outcome is outcome
+
+
+@pytest.mark.parametrize(("later_s", "outcome"), [(0, Outcome.UNKNOWN), (200, Outcome.NOT_READY)])
+def test_a_readiness_probe_has_failed_although_the_startup_probe_has_used_up_the_events(later_s, outcome):
+    startup = {"tcpSocket": {"port": 80}, "periodSeconds": 1, "failureThreshold": 120}
+    item = find_pod("never-ready-7", {"spec.containers.0.startupProbe": startup})
+    events = add_event(item, "Unhealthy", "Startup probe failed: connection refused", count=EVENT_BURST)
+    pod = preview(item, events).pods["never-ready-7"]
+
+    assert decide(replace(pod, end_s=END_S + later_s)).outcome is outcome
 
 
 @pytest.mark.parametrize(("loopback", "is_named"), [([[8080], [8080]], True), ([[8080], []], False)])
