@@ -15,8 +15,10 @@ from lab.nodes.local import processes
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.stages import select
+from tests.cli.conftest import CLAIM, POD
 from tests.conftest import ROOT
 from tests.helpers.captures import EXPERIMENT
+from tests.helpers.git import Repository
 
 
 @pytest.fixture
@@ -53,8 +55,13 @@ def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
 
 
 @pytest.mark.scenario
-def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, tmp_path):
-    args = ("run", "--stages", "class,kernel")
+def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, tmp_path, tmp_path_factory):
+    experiment = tmp_path_factory.mktemp("experiment")
+    (experiment / "manifests").mkdir()
+    (experiment / "manifests/pods.yaml").write_text(POD)
+    (experiment / "CLAIM.md").write_text(CLAIM)
+    Repository(experiment).squash(1_700_000_000)
+    args = ("run", str(experiment), "--stages", "class,kernel")
     store = Store(tmp_path)
     others = set(cache.glob("nodes/*"))
     killed = start(*args)

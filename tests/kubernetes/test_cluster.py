@@ -18,6 +18,13 @@ from tests.kubernetes.conftest import PATIENCE_S
 OLD = "v1.36.5"
 NEW = "v1.37.1"
 FIX = "PodLevelResourcesFixKubeletQOSClass"
+KUBERC = """\
+apiVersion: kubectl.config.k8s.io/v1beta1
+kind: Preference
+defaults:
+  - command: delete
+    options: [{name: interactive, default: "true"}]
+"""
 
 
 def cell(version, *gates):
@@ -136,15 +143,33 @@ def test_invalid_kubelet_settings_are_reported_with_the_kubelets_error(kubernete
         kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
 
 
-@pytest.mark.exhaustive
-def test_a_gate_reaches_every_component_and_a_misspelt_zero_value_is_refused(kubernetes, node_with):
+@pytest.fixture(scope="module")
+def configured(kubernetes, node_with, tmp_path_factory):
+    """A cluster with a gate and kubelet settings, of a user who has settings for kubectl and etcd."""
     gated = cell(NEW, f"{FIX}=false")
-    with node_with(kubernetes.prepare(gated, "local")) as node:
-        cluster = kubernetes.install(node, gated, {"cpuCFSQuota": False, "podsPerCore": 0})
-        for component in GATED_COMPONENTS:
-            assert f'{{name="{FIX}",stage="BETA"}} 0' in cluster.texts[f"gates-{component}.txt"]
-        with pytest.raises(NodeError, match=r"podsPerCor \(did you mean podsPerCore"):
-            cluster.swap("kubelet", "", {"podsPerCor": 0})
+    kuberc = tmp_path_factory.mktemp("user") / "kuberc"
+    kuberc.write_text(KUBERC)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KUBERC", str(kuberc))
+        patch.setenv("ETCD_NAME", "production")
+        with node_with(kubernetes.prepare(gated, "local")) as node:
+            yield kubernetes.install(node, gated, {"cpuCFSQuota": False, "podsPerCore": 0})
+
+
+@pytest.mark.exhaustive
+def test_the_users_settings_do_not_affect_the_cluster(configured):
+    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "lab"}}
+    configured.kubectl.create(json.dumps(config_map))
+    configured.kubectl.call("delete", "configmap/a", "-n", "lab")
+    assert "NotFound" in configured.kubectl.call("get", "configmap/a", "-n", "lab", check=False).stderr
+
+
+@pytest.mark.exhaustive
+def test_a_gate_reaches_every_component_and_a_misspelt_zero_value_is_refused(configured):
+    for component in GATED_COMPONENTS:
+        assert f'{{name="{FIX}",stage="BETA"}} 0' in configured.texts[f"gates-{component}.txt"]
+    with pytest.raises(NodeError, match=r"podsPerCor \(did you mean podsPerCore"):
+        configured.swap("kubelet", "", {"podsPerCor": 0})
 
 
 def test_an_unknown_feature_gate_is_rejected_with_the_closest_name(kubernetes):

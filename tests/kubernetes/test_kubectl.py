@@ -1,21 +1,10 @@
 """Run kubectl and interpret its output."""
 
-import json
-
 import pytest
 
-from lab.core.model import Cell, CommandError
+from lab.core.model import CommandError
 from lab.kubernetes.kubectl import Kubectl, require_response
 from lab.nodes.host import Completed, LocalHost
-from tests.conftest import NEWEST
-
-KUBERC = """\
-apiVersion: kubectl.config.k8s.io/v1beta1
-kind: Preference
-defaults:
-  - command: delete
-    options: [{name: interactive, default: "true"}]
-"""
 
 
 def failed(stderr):
@@ -41,17 +30,3 @@ def test_kubectl_inherits_no_variables(tmp_path, monkeypatch):
         monkeypatch.setenv(name, "user")
     kubectl = Kubectl(host=LocalHost(), argv=(str(program), "two words", "kubectl"), kubeconfig="")
     assert kubectl.call().stdout == "off,,,,kubectl\n"
-
-
-@pytest.mark.exhaustive
-def test_the_users_settings_do_not_affect_the_cluster(kubernetes, node_with, tmp_path, monkeypatch):
-    cell = Cell(distro="upstream", version=NEWEST)
-    (tmp_path / "kuberc").write_text(KUBERC)
-    monkeypatch.setenv("KUBERC", str(tmp_path / "kuberc"))
-    monkeypatch.setenv("ETCD_NAME", "production")
-    config_map = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "lab"}})
-    with node_with(kubernetes.prepare(cell, "local")) as node:
-        kubectl = kubernetes.install(node, cell, {}).kubectl
-        kubectl.create(config_map)
-        kubectl.call("delete", "configmap/a", "-n", "lab")
-        assert "NotFound" in kubectl.call("get", "configmap/a", "-n", "lab", check=False).stderr

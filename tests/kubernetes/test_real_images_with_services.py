@@ -98,12 +98,12 @@ CONNECTIONS = {
 
 @pytest.fixture(scope="module")
 def cluster(engine, cache, artifacts):
-    duration = f"--duration={15 * engine.slowdown}"
+    # Beside other nodes, the kubelet reports the end of a pod late.
+    duration = f"--duration={max(45, 15 * engine.slowdown)}"
     with keep_cluster(engine, cache, artifacts, MANIFEST, "--real-images", duration) as kept:
         yield kept
 
 
-@pytest.mark.alone
 def test_every_pod_works_as_on_an_ordinary_node(cluster):
     cluster.wait_ready("pod/web-2")
     assert cluster.kubectl("logs", "web-2", "-c", "wait").endswith("rows\n")
