@@ -5,11 +5,8 @@ from __future__ import annotations
 import json
 import random
 import re
-import shutil
 import zipfile
 from pathlib import Path
-
-import pytest
 
 from lab.kubernetes.releases import Releases
 from lab.nodes.contract import NodeOptions
@@ -21,12 +18,6 @@ from tests.nodes.cloud import Cloud
 
 K3S_MIB = 78
 """The size of k3s 1.37 (k3s-io/k3s#14509)."""
-ENABLE_CLOUD_INIT = """
-systemctl enable cloud-init-main cloud-init-local cloud-init-network cloud-config cloud-final
-systemctl add-wants multi-user.target cloud-init.target
-rm -r /etc/systemd/system/ssh.service.d
-mkdir -p /var/log/journal
-"""
 CLOUD_CONFIG = {"datasource_list": ["NoCloud"], "network": {"config": "disabled"}, "resize_rootfs": False}
 # New droplets answer "No journal files were found" until journald restarts (digitalocean/marketplace-partners#68).
 # A new machine ID at the first boot has that effect.
@@ -59,17 +50,6 @@ def publish_fake_k3s(folder: Path, *versions: str) -> Path:
             archive.writestr("padding", padding)
         program.chmod(0o755)
     return folder
-
-
-def build_cloud_image(cache: Path, folder: Path) -> image.NodeImage:
-    """Return the image of local nodes with cloud-init and a persistent journal."""
-    recipe = shutil.copytree(image.HERE, folder / "recipe")
-    with (recipe / "rootfs/usr/local/sbin/lab-setup").open("a") as setup:
-        setup.write(ENABLE_CLOUD_INIT)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(image, "HERE", recipe)
-        patch.setattr(image, "PACKAGES", (*image.PACKAGES, "cloud-init"))
-        return image.ensure(cache, print)
 
 
 class BootingCloud(Cloud):

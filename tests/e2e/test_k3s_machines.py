@@ -17,8 +17,9 @@ from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.cli.conftest import POD
 from tests.conftest import ROOT, require_version
+from tests.e2e.cloud_image import build_cloud_image
 from tests.e2e.fake_control_plane import ControlPlane
-from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, build_cloud_image, publish_fake_k3s
+from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, publish_fake_k3s
 from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
 from tests.tools.tryout.objects.samples import GAUGES
@@ -99,7 +100,7 @@ def test_an_ssh_host_is_clean_afterwards(run, cache, artifacts, k3s_artifacts, r
 @pytest.fixture
 def account(cache, artifacts, releases, tmp_path, monkeypatch):
     """The mock account, selected by a token. It must be empty after the test."""
-    cloud = BootingCloud(tmp_path, build_cloud_image(cache, tmp_path), kernel.ensure(cache, artifacts, print), releases)
+    cloud = BootingCloud(tmp_path, build_cloud_image(cache), kernel.ensure(cache, artifacts, print), releases)
     monkeypatch.setenv("LAB_TEST_SSH_PORTS", str(cloud.ports))
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", TOKEN)
     try:

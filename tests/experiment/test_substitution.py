@@ -93,7 +93,7 @@ def test_the_manual_lists_every_row():
     assert [row.name for row in (*TABLE, HANDLER) if f"| {row.name} |" not in manual] == []
 
 
-@pytest.mark.scenario
+@pytest.mark.e2e
 def test_a_real_node_runs_it_next_to_a_pod_that_cannot_start(cache, artifacts, tmp_path, monkeypatch, capsys):
     broken = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {limits: {memory: 128m}}}]}}"
     (tmp_path / "pods.yaml").write_text(f"{AWKWARD.read_text()}---\n{broken}")

@@ -36,7 +36,7 @@ def build_pod(name, limit):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
-@pytest.mark.scenario
+@pytest.mark.e2e
 def test_scattered_memory_is_intact_or_gets_the_program_killed(cache, artifacts, tmp_path, monkeypatch):
     release = LocalProvider(cache, artifacts, NodeOptions(), print).describe_own_kernel()
     if release and mappings.can_hang(release):
