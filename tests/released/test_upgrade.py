@@ -17,7 +17,7 @@ from tests.helpers import bundled_results
 
 EARLIER = {"0.7.1": "784077fe", "0.8.0": "a5d59e55", "0.9.0": "f0ac0366", "0.10.1": "feb6c72d", "0.11.2": "0bdb8045"}
 """The commit of each release."""
-OLDEST, *BETWEEN, NEWEST = EARLIER
+*OLDER, NEWEST = EARLIER
 RUN = "20261227T000000Z-0000"
 """Newer than the runs of some of these releases, and older than those of others."""
 ENVIRONMENT = {
@@ -43,7 +43,7 @@ def run_shell(script, folder):
     return result.stdout
 
 
-@pytest.fixture(params=[OLDEST, *(pytest.param(name, marks=pytest.mark.e2e) for name in BETWEEN), NEWEST])
+@pytest.fixture(params=[*(pytest.param(name, marks=pytest.mark.e2e) for name in OLDER), NEWEST])
 def clone(tmp_path, request):
     """A clone of an earlier release. Its origin has the current commit."""
     release_before = EARLIER[request.param]

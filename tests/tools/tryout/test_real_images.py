@@ -81,7 +81,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert hog["run_s"] is not None
 
 
-@pytest.mark.scenario
+@pytest.mark.e2e
 @pytest.mark.alone
 def test_a_real_node_finds_a_limit(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
