@@ -122,12 +122,15 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
 def find_exhausting(samples: Sequence[Sample], limit_mib: float, within_s: float, ready_s: float = 0) -> Growth | None:
     """Return a rise that would reach a limit within a time: the recent one, or else that of the floor after the start.
 
-    The start takes the first third of the samples, and lasts at least until the pod became ready at ``ready_s``.
+    The start takes the first third of the samples. It lasts until the pod became ready, at the Unix time ``ready_s``,
+    if enough samples follow to show a trend.
     """
     if len(samples) < LEAST_SAMPLES:
         return None
     growth = find_growth(samples)
-    after_start = [sample for sample in samples[len(samples) // 3 :] if sample.time_s >= ready_s]
+    later = samples[len(samples) // 3 :]
+    since_ready = [sample for sample in later if sample.time_s >= ready_s]
+    after_start = since_ready if len(since_ready) >= LEAST_SAMPLES else later
     trend = _find_trend(after_start, growth.final_mib if growth else None)
     return next((rise for rise in (growth, trend) if rise and rise.extrapolate(within_s) >= limit_mib), None)
 
@@ -137,8 +140,6 @@ def _find_trend(samples: Sequence[Sample], final_mib: float | None) -> Growth | 
 
     This looks further back than :func:`find_growth`, so it also sees a leak in rare steps or under a sawtooth.
     """
-    if len(samples) < LEAST_SAMPLES:
-        return None
     last = samples[-(len(samples) // 4) :]
     from_mib = min(sample.used_mib for sample in samples[: len(samples) // 2])
     to_mib = min(sample.used_mib for sample in last)

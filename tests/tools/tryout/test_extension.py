@@ -202,6 +202,15 @@ def test_what_a_server_loads_before_it_is_ready_is_no_leak(loaded_s, has_settled
     assert extension.has_settled(preview(item, samples=samples), "ready-1", BARE_POD, 228) == has_settled
 
 
+@pytest.mark.parametrize("ready_s", [27, 30, 32])
+def test_too_few_samples_since_readiness_do_not_hide_a_leak(ready_s):
+    samples = [
+        memory.Sample(time_s=second, instance="a", used_mib=10 + 20 * (second // 18), cache_mib=0)
+        for second in range(32)
+    ]
+    assert memory.find_exhausting(samples, 128, 268, ready_s)
+
+
 def test_the_answer_after_an_interrupted_wait_names_the_leak_that_was_awaited():
     item = find_pod("ready-1", {"spec.containers.0.resources": {"limits": {"memory": "128Mi"}}})
     sample = {"kind": "sample", "cache": 0, "uid": item["metadata"]["uid"], "container": "app", "id": "app"}
