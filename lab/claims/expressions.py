@@ -3,7 +3,7 @@
 Expressions run in ``simpleeval`` with restricted syntax: no method calls, no ``None``, and arithmetic and ordering only
 for numbers (as strings, v1.34.9 sorts after v1.34.12). Accessing an absent or None value raises Missing, as does
 iterating over or counting its container, so a missing measurement never makes a comparison false. Masked or cut
-text follows the rules of :mod:`lab.claims.hidden`.
+text follows the rules of :mod:`lab.claims.hidden`, and a pod's status those of :mod:`lab.claims.api_objects`.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import Any
 import simpleeval
 
 from lab.claims import hidden, operands
+from lab.claims.api_objects import ApiObject
 from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
@@ -221,6 +222,8 @@ class _ViewRecord:
             return HiddenText.from_text(label, value)
         if isinstance(value, PartialList):
             return HiddenList(label, value)
+        if isinstance(value, ApiObject):
+            return _ApiRecord(label, value, self._reads)
         if isinstance(value, (Mapping, list, tuple)):
             return _ViewRecord(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):
@@ -234,6 +237,10 @@ class _ViewRecord:
     def has_extra(self, key: Any) -> bool:
         """Return whether a key can be read although it is not listed."""
         return isinstance(self._raw, Extended) and key in self._raw.extras
+
+    def has_key(self, key: Any) -> bool:
+        """A key that is absent from a mapping was not measured, so this raises Missing instead of returning False."""
+        return not self.has_extra(key) and self[key] is not None
 
     def _get_children(self) -> dict[Any, Any]:
         keys = self._raw if self.is_mapping else range(len(self._raw))
@@ -274,6 +281,35 @@ class _ViewRecord:
         value = children if self.is_mapping else list(children.values())
         self._reads[self._path] = value
         return value
+
+
+class _ApiRecord(_ViewRecord):
+    """An :class:`ApiObject` in the view, whose keys can be known to be absent."""
+
+    __slots__ = ()
+
+    def has_key(self, key: Any) -> bool:
+        """Raise Missing for a key that may be mistyped."""
+        if key in self._raw:
+            return super().has_key(key)
+        self._require_possible(key)
+        self._reads[self._format_path(key)] = "absent"
+        return False
+
+    def _require_possible(self, key: Any) -> None:
+        if key not in self._raw.possible_keys:
+            available = ", ".join(sorted({*self._raw, *self._raw.possible_keys}))
+            raise Missing(f"{self._path} has no {key}, and the lab knows no such key; available: {available}")
+
+    def __getitem__(self, key: Any) -> Any:
+        if key not in self._raw:
+            self._require_possible(key)
+            raise Missing(f"{self._format_path(key)} is absent; to test for that, write {key!r} not in {self._path}")
+        return super().__getitem__(key)
+
+    def __iter__(self) -> Iterator[Any]:
+        # In a list of its keys, a mistyped one would be absent.
+        raise OperandError(f"cannot list the keys of {self._path}; write 'KEY' in {self._path}")
 
 
 def _mark_as_name(key: Any) -> Any:
@@ -328,9 +364,8 @@ def _equal(left: Any, right: Any) -> Truth:
 
 
 def _contains(item: Any, container: Any) -> Truth:
-    # A key that is absent from a mapping was not measured, so the lookup raises instead of returning False.
     if isinstance(container, _ViewRecord) and container.is_mapping:
-        return not container.has_extra(item) and container[item] is not None
+        return container.has_key(item)
     return operands.contains(_unwrap(item), _unwrap(container))
 
 

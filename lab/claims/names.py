@@ -6,6 +6,7 @@ import ast
 from collections.abc import Mapping
 from typing import TypeGuard
 
+from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
 from lab.claims.reads import find_unknown_choices
 from lab.stages.common.declarations import Choices, Each, Shape
@@ -82,7 +83,12 @@ def _select(node: ast.Attribute | ast.Subscript, shape: Shape, errors: list[str]
         return None
     if shape is None or key is None:
         return None
-    if key not in shape:
-        available = ", ".join(sorted(shape))
-        errors.append(f"{ast.unparse(node.value)} has no {key}; available: {available}")
-    return shape.get(key)
+    if key in shape:
+        return shape[key]
+    available = ", ".join(sorted(shape))
+    error = f"{ast.unparse(node.value)} has no {key}; available: {available}"
+    if not isinstance(shape, ApiShape):
+        errors.append(error)
+    elif isinstance(node, ast.Attribute):
+        errors.append(f"{error}. If it is a field of a newer Kubernetes, write [{key!r}]")
+    return None

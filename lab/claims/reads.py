@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
+from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
 from lab.stages.common.declarations import Choices, Each, RecordShape, Shape
 
@@ -224,12 +225,21 @@ class _Finder:
         names = _list_names(shape) if key is None else [key]
         for name in names:
             child = shape.get(name)
-            if isinstance(child, Each) and child.kind in ("", *OWNERS):
+            if isinstance(shape, ApiShape) or isinstance(child, ApiShape):
+                selected.append(self._select_api_field(part.place, name, child))
+            elif isinstance(child, Each) and child.kind in ("", *OWNERS):
                 selected.append(_Part(child, part.place))
             else:
                 self.reads.append(replace(part.place, name=name))
                 selected.append(child if isinstance(child, Choices) else None)
         return selected
+
+    def _select_api_field(self, parent: Read, name: str, shape: Shape) -> _Part | None:
+        """Each field on the way is a read, which is named by its path, such as ``status.conditions``."""
+        path = f"{parent.name}.{name}" if parent.name else name
+        place = replace(parent, name=path)
+        self.reads.append(place)
+        return _Part(shape, place) if isinstance(shape, ApiShape | Each) else None
 
 
 def _list_words(options: _Options) -> _Options:

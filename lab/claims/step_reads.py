@@ -19,6 +19,22 @@ _VALUES_BY_STATE = {
     "CrashLoopBackOff": "restarts",
 }
 """The value that ``pod NAME STATE`` waits for. Any other state is taken for a phase."""
+_VALUES_BY_STATUS_FIELD = {
+    "status.phase": "pod.phase",
+    "status.reason": "pod.reason",
+    "status.message": "pod.message",
+    "status.conditions": "pod.ready",
+    "status.containerStatuses.ready": "container.ready",
+    "status.containerStatuses.started": "container.started",
+    "status.containerStatuses.restartCount": "container.restarts",
+    "status.containerStatuses.state": "container.reason",
+    "status.containerStatuses.lastState": "container.reason",
+    "status.containerStatuses.image": "step.output",
+    "status.containerStatuses.imageID": "step.output",
+    "status.containerStatuses.user": "step.output",
+    "status.containerStatuses.volumeMounts": "step.output",
+}
+"""The value that the same substitutions decide. A command in a container sees its image, user and mounts."""
 
 
 def trace_read(read: Read, steps: Sequence[JSON], first_container: str | None) -> list[Read]:
@@ -27,6 +43,10 @@ def trace_read(read: Read, steps: Sequence[JSON], first_container: str | None) -
     The ``output`` of ``exec = { pod = "web", container = "app" }`` belongs to that container. The ``duration_s`` of
     ``delete = "web"`` depends on the ``shutdown_s`` of that pod.
     """
+    status_field = read.name.replace("initContainerStatuses", "containerStatuses")
+    if value := _VALUES_BY_STATUS_FIELD.get(status_field):
+        owner, _, name = value.partition(".")
+        return [replace(read, owner=owner, name=name)]
     if read.value not in (*COMMAND_VALUES, "step.duration_s"):
         return [read]
     sources = []

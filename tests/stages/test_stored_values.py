@@ -8,6 +8,7 @@ from itertools import pairwise
 
 import pytest
 
+from lab.claims.api_objects import ApiObject
 from lab.claims.shapes import describe_view
 from lab.core.partial_text import PartialList, UnknownPart
 from lab.experiment import Experiment
@@ -43,6 +44,8 @@ def list_members(view):
 
 
 def iter_leaves(view, path=()):
+    if isinstance(view, ApiObject):
+        return  # It is raw output, and has no rows.
     if isinstance(view, dict):
         for key, child in list_members(view).items():
             yield from iter_leaves(child, (*path, key))
@@ -102,6 +105,8 @@ def test_no_two_rows_have_the_same_key(folder):
 
 
 def iter_unreadable(view, shape, path=()):
+    if isinstance(view, ApiObject | UnknownPart):
+        return  # The API omits the fields that are not set.
     if isinstance(shape, Each) and view is not None:
         members = view.values() if isinstance(view, dict) else view
         for member in members:

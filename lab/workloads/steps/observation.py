@@ -64,6 +64,7 @@ class PodSnapshot:
     ending: Ending
     message: str
     """That of its status, with its gaps."""
+    reader: TextReader
     containers: Mapping[str, StepContainer]
     events: PodEvents
 
@@ -341,6 +342,7 @@ def _parse_snapshot(
             observed=observed[name],
             ending=endings[name],
             message=reader.read_message(pod.status.message),
+            reader=reader,
             containers=containers,
             events=select_events(name, _find_container_starvation(containers)),
         )

@@ -46,6 +46,7 @@ from lab.workloads.steps.observation import (
     StepResults,
 )
 from lab.workloads.steps.pod_events import NAMES, PodEvents
+from lab.workloads.steps.pod_status import POD_STATUS, describe_type, view_status
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had a gap", "measure again")
@@ -62,6 +63,14 @@ class MeasuredContainer:
 
 def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
     return to_unknown_part(pod.container_starvation)
+
+
+def _check_status(pod: PodSnapshot) -> UnknownPart | None:
+    """The status also has the exit code of a container that missed its grace period on a starved node."""
+    for container in pod.containers.values():
+        if starvation := container.starvation or container.late_kill:
+            return to_unknown_part(starvation)
+    return None
 
 
 def _locate_hangs(step: StepResult) -> str:
@@ -286,6 +295,14 @@ POD = Record[PodSnapshot](
         ),
         Include(EVENTS, lambda pod: pod.events),
         Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
+        Alias(
+            Field(
+                "status",
+                lambda pod: view_status(pod.listed, pod.reader),
+                shape=lambda keys: describe_type(POD_STATUS),
+                why_unknown=_check_status,
+            )
+        ),
     ],
     locate=locate_pod,
 )
