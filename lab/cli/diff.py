@@ -74,13 +74,19 @@ def diff(
         # Two folders that have only one version are both named after it.
         differences = replace(differences, a=replace(differences.a, name=a), b=replace(differences.b, name=b))
     is_brief = output is None and not (verbose or console.is_verbose())
-    text = diff_text.write(differences, is_brief=is_brief, other_changes=_locate_other_changes(experiment))
+    location = [str(folder)] if folder else []
+    if results:
+        location += ["--results", str(results)]
+    other_changes = _locate_other_changes(experiment)
+    text = diff_text.write(differences, is_brief=is_brief, other_changes=other_changes, location=location)
     if output is None:
         console.show(text.heading, "bold")
         show_lines(text.opening)
         if text.effects:
             show_markdown(text.effects)
         show_lines(text.lines)
+        for command in text.commands:
+            console.show_line(f"  {command}")
     elif output == "html":
         # The page needs matplotlib, which takes longer to import than a diff takes.
         from lab.report import page

@@ -24,8 +24,9 @@ from lab.report.cell_pairs import (
     list_unpaired,
     pair_cells,
 )
+from lab.report.changes import shared_cores
 from lab.report.published import Key, Point
-from lab.report.quantities import Quantity, classify_change, get_numbers
+from lab.report.quantities import SHARED_CORES, Quantity, classify_change, get_numbers
 from lab.report.sides import CellResults, Description, EffectValue, Side
 from lab.report.subjects import ExperimentSubjects, Subject
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
@@ -45,6 +46,8 @@ class EffectPair:
     version: str
     a: EffectValue
     b: EffectValue
+    is_noise: bool = False
+    """Whether it is a number computed from times that differ only by noise or by shared cores."""
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
@@ -68,6 +71,7 @@ class _Values(NamedTuple):
     b: tuple[Point, ...]
     reference: tuple[bool, bool]
     repetitions: int
+    change: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,6 +112,8 @@ class Diff:
     """Whether nothing remains without them."""
     unpaired: tuple[Sequence[str], Sequence[str]] = ((), ())
     """For each side, its versions and stages that the other side lacks."""
+    to_measure_alone: Sequence[Reading] = ()
+    """The attempts of both sides with a difference in time that shared cores can explain."""
 
     @property
     def answer_rows(self) -> list[Quantity]:
@@ -130,6 +136,10 @@ class Diff:
     def list_changes(self) -> list[Quantity]:
         """Return the declared values that changed, and the differences in the answers."""
         return [*(row for row in self.rows if row.change == "changed"), *self.answer_rows]
+
+    def list_slowed(self) -> list[Quantity]:
+        """Return the times whose difference shared cores can explain."""
+        return [row for row in self.rows if row.change == SHARED_CORES]
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -273,7 +283,17 @@ def compare(a: Side, b: Side, experiment: Experiment, root: Path | None = None) 
         shared=shared,
         is_with_itself=is_with_itself,
         unpaired=unpaired,
+        to_measure_alone=_list_slowed_attempts(rows, pairs, labels),
     )
+
+
+def _list_slowed_attempts(rows: Sequence[Quantity], pairs: Sequence[Pair], labels: Sequence[str]) -> list[Reading]:
+    slowed = {(row.key[0], label) for row in rows if row.change == SHARED_CORES for label in row.versions}
+    attempts = []
+    for pair, label in zip(pairs, labels, strict=True):
+        for cell in pair:
+            attempts += [attempt for stage, attempt in cell.attempts.items() if (stage, label) in slowed]
+    return attempts
 
 
 def _are_copies(a: Side, b: Side) -> bool:
@@ -380,8 +400,32 @@ def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPa
     for (left, right), label in zip(pairs, labels, strict=True):
         for name, old in left.effects.items():
             if name in right.effects:
-                effects.append(EffectPair(label=name, version=label, a=old, b=right.effects[name]))
+                new = right.effects[name]
+                is_noise = old.good == new.good and _is_noise(old, left, right)
+                effects.append(EffectPair(label=name, version=label, a=old, b=new, is_noise=is_noise))
     return effects
+
+
+def _is_noise(effect: EffectValue, left: CellResults, right: CellResults) -> bool:
+    """A claim has singled out these times, so even one measurement of them counts."""
+    descriptions = {**left.descriptions, **right.descriptions}
+    keys = [key for key, entry in descriptions.items() if key[0] == effect.stage and entry.time_name in effect.times]
+    for key in keys:
+        values = _pair_values(key, left, right)
+        change = classify_change(values.a, values.b, values.rule)
+        if change == "missing" or (change == "changed" and not _can_cores_explain(key, values.rule, left, right)):
+            return False
+    return bool(keys)
+
+
+def _can_cores_explain(key: Key, rule: Rule, left: CellResults, right: CellResults) -> bool:
+    description = left.descriptions.get(key) or right.descriptions.get(key, Description())
+    old = get_numbers(left.points[key])
+    new = get_numbers(right.points[key])
+    if not (description.time_name and old and new) or description.time_name in shared_cores.TIMERS:
+        return False
+    stage, _, _ = key
+    return shared_cores.can_explain((old, new), (left.attempts.get(stage), right.attempts.get(stage)), rule)
 
 
 def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
@@ -405,7 +449,7 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
             a=values.a,
             b=values.b,
             versions=tuple(versions),
-            change=classify_change(values.a, values.b, values.rule, values.unit),
+            change=values.change,
             rule=values.rule,
             reference=values.reference,
             repetitions=values.repetitions,
@@ -425,7 +469,10 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
     reference = (stage in left.reference_stages, stage in right.reference_stages)
     # A published aggregate has the repetitions of its publication, which the file does not count.
     counted = [cell.repetitions[stage] for cell in (left, right) if rule.is_aggregate and stage in cell.repetitions]
-    return _Values(key, unit, rule, old, new, reference, min(counted, default=1))
+    change = classify_change(old, new, rule, unit)
+    if change == "changed" and _can_cores_explain(key, rule, left, right):
+        change = SHARED_CORES
+    return _Values(key, unit, rule, old, new, reference, min(counted, default=1), change)
 
 
 def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:

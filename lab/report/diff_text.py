@@ -9,11 +9,12 @@ from pathlib import Path
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import escape, protect, strip_markup, table
 from lab.core.texts import printable
+from lab.report.changes import shared_cores
 from lab.report.changes.entries import Entry, list_entries
 from lab.report.changes.layout import Layout, Line, format_markdown, lay_out, summarize
 from lab.report.changes.wording import ARROW, join_names
 from lab.report.diff import Diff, EffectPair
-from lab.report.quantities import SLIGHT, Quantity
+from lab.report.quantities import SLIGHT, Quantity, format_points
 from lab.report.sides import Side
 from lab.report.versions import REFERENCE
 
@@ -22,12 +23,16 @@ MAX_PODS = 8
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiffText:
-    """``effects`` is a Markdown table, which stands between the ``opening`` and the other lines."""
+    """``effects`` is a Markdown table, which stands between the ``opening`` and the other lines.
+
+    The last line introduces the ``commands``, if there are any.
+    """
 
     heading: str
     opening: Sequence[Line]
     effects: str
     lines: Sequence[Line]
+    commands: Sequence[str]
 
     def format_markdown(self) -> str:
         """Return the whole document."""
@@ -37,11 +42,18 @@ class DiffText:
             self.effects,
             format_markdown(self.lines),
         ]
+        if self.commands:
+            parts.append("\n".join(["```sh", *self.commands, "```"]))
         return "\n\n".join(filter(None, parts)) + "\n"
 
 
-def write(diff: Diff, *, is_brief: bool = False, other_changes: Path | None = None) -> DiffText:
-    """Return the text. ``other_changes`` is the page with what other experiments have found."""
+def write(
+    diff: Diff, *, is_brief: bool = False, other_changes: Path | None = None, location: Sequence[str] = ()
+) -> DiffText:
+    """Return the text. ``other_changes`` is the page with what other experiments have found.
+
+    ``location`` has the arguments of `lab run` that select the experiment and its results.
+    """
 
     def mark(quantity: Quantity) -> str:
         return REFERENCE if diff.is_filler(quantity.reference) else ""
@@ -55,7 +67,10 @@ def write(diff: Diff, *, is_brief: bool = False, other_changes: Path | None = No
         closing.append(f"Other experiments: {other_changes}.")
     lines = lay_out(entries, Layout(is_brief=is_brief, mark=mark), closing)
     lines += [Line(printable(text)) for text in _describe_one_sided(diff, is_brief)]
+    lines += _describe_slowed(diff, is_brief)
     effects = [effect for effect in diff.effects if effect.a.format() != effect.b.format()]
+    if is_brief:
+        effects = [effect for effect in effects if not effect.is_noise]
     is_one_line = is_brief and len(effects) == 1 and effects[0].a.good is None and not _has_versions(diff)
     opening = list(_list_warnings(diff))
     if is_one_line:
@@ -65,6 +80,7 @@ def write(diff: Diff, *, is_brief: bool = False, other_changes: Path | None = No
         opening=[Line(printable(text)) for text in opening],
         effects="" if is_one_line else _format_effects(diff, effects),
         lines=lines,
+        commands=[printable(command) for command in shared_cores.format_commands(diff.to_measure_alone, location)],
     )
 
 
@@ -109,6 +125,24 @@ def _describe_counts(diff: Diff, is_brief: bool) -> str:
     if (slight := diff.count("slight")) and not is_brief:
         text += f" Within {SLIGHT:.0%} or within run-to-run variation: {count(slight, 'measurement')}."
     return text
+
+
+def _describe_slowed(diff: Diff, is_brief: bool) -> Iterator[Line]:
+    slowed = diff.list_slowed()
+    if not slowed:
+        return
+    if not is_brief:
+        yield Line("Times that shared cores can explain", is_heading=True)
+        yield from (Line(printable(_format_time(diff, row)), 1) for row in slowed)
+    yield Line(printable(shared_cores.describe(slowed)))
+
+
+def _format_time(diff: Diff, row: Quantity) -> str:
+    stage, pod, quantity = row.key
+    place = ", ".join(filter(None, [stage, *row.versions]))
+    values = f"{format_points(row.a, row.unit)} {ARROW} {format_points(row.b, row.unit)}"
+    text = f"{pod or 'the node'} ({place}), {quantity}: {values}"
+    return f"{text} {REFERENCE}" if diff.is_filler(row.reference) else text
 
 
 def _describe_one_sided(diff: Diff, is_brief: bool) -> Iterator[str]:

@@ -19,11 +19,16 @@ REFUSED = "refused"
 CLASSES = ("BestEffort", "Burstable", "Guaranteed")
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
+SHARED_CORES = "shared_cores"
+"""The change of a time whose difference other work on the node's cores can explain."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quantity:
-    """One quantity on both sides. ``change`` is ``same``, ``slight``, ``changed``, or ``missing`` on one side."""
+    """One quantity on both sides.
+
+    ``change`` is ``same``, ``slight``, ``shared_cores``, ``changed``, or ``missing`` on one side.
+    """
 
     key: Key
     unit: str

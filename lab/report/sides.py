@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
+from lab.claims import expressions
 from lab.core.model import Cell
 from lab.observe.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
@@ -16,7 +18,10 @@ from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Rule, Value
+from lab.stages.common.declarations import SAMPLED, Rule, Value
+
+SECONDS = "_s"
+"""The end of the name by which claims read a time. A value in a container's log declares its unit in no other way."""
 
 
 class EffectValue(NamedTuple):
@@ -26,6 +31,8 @@ class EffectValue(NamedTuple):
     good: bool | None
     stage: str
     is_reference: bool = False
+    times: frozenset[str] = frozenset()
+    """The names of the times that it is computed from."""
 
     def format(self) -> str:
         """Return the text after its sign."""
@@ -39,6 +46,8 @@ class Description(NamedTuple):
     source: RawLine = ""
     step: str = ""
     owner: str = ""
+    time_name: str = ""
+    """If it is a time in seconds, its name in claims, or else its label."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -156,8 +165,10 @@ def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str
             key = (attempt.stage, value.pod, value.quantity)
             points.setdefault(key, []).append(value.value)
             units[key] = value.unit or units.get(key, "")
-            rules[key] = value.rule
             descriptions[key] = _describe(value)
+            # A logged time has no rule of its own.
+            is_sample = descriptions[key].time_name and len(set(points[key])) > 1 and not value.rule.is_sampled
+            rules[key] = SAMPLED if is_sample else value.rule
             repetitions[attempt.stage] = max(repetitions.get(attempt.stage, 1), len(points[key]))
     return CellResults(
         cell=cell, points=points, units=units, rules=rules, descriptions=descriptions, repetitions=repetitions
@@ -165,7 +176,9 @@ def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str
 
 
 def _describe(value: Value) -> Description:
-    return Description(value.subject, value.source, value.step, value.owner)
+    is_time = value.unit == "s" or value.key.endswith(SECONDS)
+    time_name = (value.key or value.name or value.label) if is_time else ""
+    return Description(value.subject, value.source, value.step, value.owner, time_name)
 
 
 def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, EffectValue]:
@@ -173,10 +186,19 @@ def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, Effe
     for analysis in analyses:
         if cell not in analysis.group.cells:
             continue
+        shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
         for row in analysis.effects([cell]):
             text, good = row.texts[0]
-            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference)
+            times = _list_times(shown[row.label])
+            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times)
     return effects
+
+
+def _list_times(expression: str) -> frozenset[str]:
+    nodes = list(ast.walk(expressions.compile_expression(expression)))
+    names = [node.attr for node in nodes if isinstance(node, ast.Attribute)]
+    names += [str(node.value) for node in nodes if isinstance(node, ast.Constant)]
+    return frozenset(name for name in names if name.endswith(SECONDS))
 
 
 def load_published(path: Path) -> Side:

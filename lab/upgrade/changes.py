@@ -78,6 +78,8 @@ class Findings:
     momentary: int = 0
     """The differences in a status that shows one moment. They are not repeated: the stages declare what matters."""
     not_repeated: list[Change] = field(default_factory=list)
+    slowed: list[tuple[Pair, Quantity]] = field(default_factory=list)
+    """The differences in time that shared cores can explain."""
     one_sided: list[tuple[Job, Quantity]] = field(default_factory=list)
     """The values that only one job has."""
     gaps: list[Gap] = field(default_factory=list)
@@ -113,6 +115,7 @@ def compare_pair(pair: Pair) -> Findings:
             (pair.before if row.a else pair.now, row) for row in result.rows if row.change == "missing"
         ]
         findings.compared += [quantity.key for quantity in result.rows if quantity.change != "missing"]
+        findings.slowed += [(pair, quantity) for quantity in result.list_slowed()]
         findings.answers += result.count_answers()
         findings.momentary += sum(map(_is_momentary, result.answer_rows))
         findings.changes += _list_changes(pair, now, result)
@@ -176,13 +179,18 @@ def confirm(first: Findings, repetition: Pair | None) -> Findings:
     incomplete = {gap.stage for gap in second.gaps}
     incomplete |= {stage.name for job in (repetition.before, repetition.now) for stage in job.plan_rest().stages}
     again = {change.quantity.key: change.quantity for change in second.changes}
-    findings = replace(first, changes=[], not_repeated=[*first.not_repeated], gaps=[*first.gaps])
+    slowed = {quantity.key for _, quantity in second.slowed}
+    findings = replace(
+        first, changes=[], not_repeated=[*first.not_repeated], slowed=[*first.slowed], gaps=[*first.gaps]
+    )
     for change in first.changes:
         key = change.quantity.key
         if not change.repetitions_left:
             findings.changes.append(change)
         elif key in again and (merged := add_measurement(change.quantity, again[key])):
             findings.changes.append(replace(change, quantity=merged, repetitions_left=change.repetitions_left - 1))
+        elif key in slowed:
+            findings.slowed.append((change.pair, change.quantity))
         elif key in second.compared or change.attempt.stage not in incomplete:
             findings.unconfirmed += 1
         else:
@@ -202,6 +210,7 @@ def combine(parts: Iterable[Findings]) -> Findings:
         total.momentary += part.momentary
         total.unconfirmed += part.unconfirmed
         total.not_repeated += part.not_repeated
+        total.slowed += part.slowed
         total.one_sided += part.one_sided
         total.gaps += part.gaps
     return total

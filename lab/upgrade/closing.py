@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
+from lab.report.changes import shared_cores
 from lab.report.changes.entries import Entry, list_entries
 from lab.report.changes.layout import Layout, lay_out, summarize
 from lab.report.diff_text import name_values
@@ -80,10 +81,25 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
         console.show(
             f"In {name_experiment(folder)}, only {version} has: {'; '.join(name_values(missing, is_brief=True))}."
         )
+    _show_slowed(findings)
+    folders += [pair.now.folder for pair, _ in findings.slowed]
     if folders:
         console.show("For every pod and value, run:")
     for folder in dict.fromkeys(folders):
         console.show_line(f"  {shlex.join(['lab', 'diff', before, now, '--experiment', str(folder), '--verbose'])}")
+
+
+def _show_slowed(findings: Findings) -> None:
+    if not findings.slowed:
+        return
+    console.show(shared_cores.describe([quantity for _, quantity in findings.slowed]))
+    stages = []
+    for pair, quantity in findings.slowed:
+        versions = f"{pair.before.version},{pair.now.version}"
+        arguments = (str(pair.now.folder), "--provider", "local", "--versions", versions)
+        stages.append((arguments, quantity.key[0]))
+    for selection, names in group_pairs(stages).items():
+        console.show_line(f"  {shared_cores.format_command(selection, names)}")
 
 
 def _list_unlisted(findings: Findings) -> list[str]:

@@ -26,8 +26,9 @@ from lab.core.model import (
     Interrupted,
     NodeError,
 )
+from lab.report.changes import shared_cores
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Value
+from lab.stages.common.declarations import Rule, Value
 from lab.upgrade import jobs, pairs, running
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
@@ -418,6 +419,32 @@ def test_a_hidden_duration_is_no_reason_to_measure_again(runs, capfd, monkeypatc
 
     assert check([NEW]) == EXIT_OK
     assert "not compared" not in read_closing(capfd)
+
+
+@pytest.mark.parametrize(("losses_s", "runs_made"), [([60], 2), ([0, 60], 4)], ids=["at first", "in a repetition"])
+def test_a_time_that_shared_cores_explain_is_no_change(node, runs, capfd, monkeypatch, losses_s, runs_made):
+    def list_time(stage, observation):
+        is_new = any(value.value == 777 for value in list_values(stage, observation))
+        rule = Rule(is_sampled=True, noise=1)
+        return [
+            Value(pod="emp-burstable", quantity="ran", label="ran", value=40 if is_new else 20, unit="s", rule=rule)
+        ]
+
+    def read_losses(attempt):
+        lost_s = losses_s["repetitions" in attempt.path.parts]
+        return [shared_cores.Loss(0, 100, lost_s)]
+
+    list_values = Stage.values
+    monkeypatch.setattr(Stage, "values", list_time)
+    monkeypatch.setattr(shared_cores, "_read_losses", read_losses)
+    node.texts_by_version[NEW] = set_score(777)
+
+    assert check([NEW]) == EXIT_OK
+    closing = read_closing(capfd)
+    assert "no change was confirmed" in closing
+    assert "Not counted as a change: 1 difference in time" in closing
+    assert f"lab run . --provider local --versions {OLD},{NEW} --stages class --parallel 1" in closing
+    assert len(runs.versions) == runs_made
 
 
 def test_an_interrupted_repetition_continues(node, runs, capfd):

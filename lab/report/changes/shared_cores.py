@@ -1,0 +1,128 @@
+"""Decide whether shared cores can explain a difference in time, and say how to measure it without them.
+
+For example, an eviction took 43 s on one version and 22 s on another. The load samples of the slower attempt show that
+other work, such as a second node, cost it up to 27 s in a period of that length. Alone, it may have taken 16 s, so the
+difference is no change between the versions. One from 43 s to 5 s is.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from statistics import median
+
+from lab.core.formatting import count, group_pairs
+from lab.core.model import ParseError
+from lab.observe.starvation import Waits
+from lab.report.changes.wording import join_names
+from lab.report.quantities import Quantity, classify_change
+from lab.results.reading import Reading
+from lab.stages.common.declarations import Rule
+
+TIMERS = ("shutdown_s",)
+"""A grace period runs out at the same time on shared cores. The noise of its rule covers the work that follows, and a
+starved node leaves it unknown."""
+MAX_NAMES = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """The seconds that a node lost to other work between two load samples."""
+
+    start_s: float
+    end_s: float
+    lost_s: float
+
+
+def can_explain(
+    times: tuple[Sequence[float], Sequence[float]], attempts: tuple[Reading | None, Reading | None], rule: Rule
+) -> bool:
+    """Return whether the slower side, without the time that it lost to other work, may be as fast as the other."""
+    slower = int(median(times[1]) > median(times[0]))
+    attempt = attempts[slower]
+    if attempt is None:
+        return False
+    faster = times[1 - slower]
+    alone = _estimate_alone(times[slower], attempt)
+    if alone == list(times[slower]):
+        return False
+    return median(alone) <= median(faster) or classify_change(alone, faster, rule) != "changed"
+
+
+def _estimate_alone(times: Sequence[float], attempt: Reading) -> list[float]:
+    """Return the least that each time may have been on cores of its own. Without samples, the schedule decides."""
+    if losses := _read_losses(attempt):
+        return [time_s - _find_largest_loss_s(losses, time_s) for time_s in times]
+    nodes = attempt.extra.get("side_by_side", 1) if _get_provider(attempt) == "local" else 1
+    return [time_s / nodes for time_s in times]
+
+
+def _read_losses(attempt: Reading) -> list[Loss]:
+    """A node also waits for its own processes, so it has lost no more than other work has used."""
+    waits = Waits()
+    # The verdicts have reported damaged samples.
+    with suppress(ParseError):
+        waits = Waits.from_raw(attempt.raw())
+    losses = []
+    for span in (*waits.machine, *waits.hypervisor):
+        seconds = span.end_s - span.start_s
+        if seconds <= 0:
+            continue
+        taken_s = span.other_s + span.stolen_s if waits.machine else span.waited_s
+        # Several processes can wait at once.
+        share = span.waited_s / max(span.waited_s + span.ran_s, seconds)
+        losses.append(Loss(span.start_s, span.end_s, max(0.0, min(share * seconds, taken_s))))
+    return losses
+
+
+def _find_largest_loss_s(losses: Sequence[Loss], seconds: float) -> float:
+    """A value does not say when it began, so this is the worst period of its length."""
+    return max(_add_up(losses, first.start_s, first.start_s + seconds) for first in losses)
+
+
+def _add_up(losses: Sequence[Loss], start_s: float, end_s: float) -> float:
+    lost_s = 0.0
+    for loss in losses:
+        overlap_s = min(loss.end_s, end_s) - max(loss.start_s, start_s)
+        if overlap_s > 0:
+            lost_s += loss.lost_s * overlap_s / (loss.end_s - loss.start_s)
+    return lost_s
+
+
+def _get_provider(attempt: Reading) -> str:
+    return attempt.environment.must_agree.get("provider", "local")
+
+
+def describe(quantities: Sequence[Quantity]) -> str:
+    """Return the sentences that stand before the commands."""
+    differences = count(len(quantities), "difference")
+    names = join_names([quantity.subject for quantity in quantities], MAX_NAMES)
+    return (
+        f"Not counted as a change: {differences} in time ({names}) that other nodes or work on the same cores can "
+        "explain. To measure each version alone, run this on an idle machine:"
+    )
+
+
+def format_commands(attempts: Iterable[Reading], location: Sequence[str]) -> list[str]:
+    """Return the commands that measure attempts again, one node at a time. ``location`` selects the experiment."""
+    commands = []
+    by_kind = group_pairs(((_get_provider(attempt), attempt.cell.distro), attempt) for attempt in attempts)
+    for (provider, distro), group in by_kind.items():
+        cells = dict.fromkeys(attempt.cell for attempt in group)
+        selection = ["--provider", provider]
+        if distro != "upstream":
+            selection += ["--distro", distro]
+        if versions := [cell.version for cell in cells if not cell.changes]:
+            selection += ["--versions", ",".join(versions)]
+        for cell in cells:
+            if cell.changes:
+                selection += ["--gate-leg", cell.leg]
+        commands.append(format_command([*location, *selection], [attempt.stage for attempt in group]))
+    return commands
+
+
+def format_command(arguments: Sequence[str], stages: Iterable[str]) -> str:
+    """Return the `lab run` that measures some stages on one node at a time."""
+    return shlex.join(["lab", "run", *arguments, "--stages", ",".join(dict.fromkeys(stages)), "--parallel", "1"])

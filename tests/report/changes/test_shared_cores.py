@@ -1,0 +1,118 @@
+"""A difference in time that shared cores can explain is no change. The load samples are those of the reference."""
+
+import json
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from lab.cli.reader import open_results
+from lab.core.model import Cell, Gate
+from lab.report import diff, diff_text
+from lab.report.changes.shared_cores import format_commands
+from lab.report.side_names import load_sides
+from lab.results.reading import Reading
+from tests.conftest import ROOT
+from tests.report.changes.test_reference import read_diff, run_diff
+
+SHARED = "v1.37.1"
+ALONE = "v1.38.0-rc.0"
+EVICTION = ("eviction", "evict-gua-emp", "evicted after")
+SHUTDOWN = ("steps", "soft-60", "both have ended: shutdown_s")
+GRACE_PERIOD = "experiments/grace-period"
+
+
+@cache
+def load(folder):
+    reader, store = open_results(ROOT / folder, None)
+    sides = load_sides([SHARED, ALONE], store.root, lambda root: reader.read_analyses(store)[0])
+    return reader.experiment, sides
+
+
+def compare(folder, key, shared, alone, **attempts):
+    """Compare the reference, with other values for one key. ``attempts`` replace those of the first side."""
+    experiment, sides = load(folder)
+    edited = []
+    for side, points, others in zip(sides, (shared, alone), (attempts, {}), strict=True):
+        [cell] = side.cells
+        cell = replace(cell, points={**cell.points, key: points}, attempts={**cell.attempts, **others})
+        edited.append(replace(side, cells=[cell]))
+    return diff.compare(*edited, experiment)
+
+
+def get_change(result, key):
+    return next(row.change for row in result.rows if row.key == key)
+
+
+def get_attempt(stage):
+    _, (shared, _) = load(".")
+    return shared.cells[0].attempts[stage]
+
+
+def test_the_schedule_of_the_reference_is_no_change(capfd):
+    arguments = (SHARED, ALONE, "--experiment", ROOT)
+    command = f"lab run {ROOT} --provider local --versions {SHARED},{ALONE} --stages eviction --parallel 1"
+    brief = read_diff(capfd, *arguments)
+    values = json.loads(run_diff(capfd, *arguments, "--json"))["values"]
+    [row] = [row for row in values if (row["stage"], row["pod"], row["quantity"]) == EVICTION]
+
+    assert "1 pod has other limits" in brief
+    assert "21.9" not in brief
+    assert brief.endswith(command)
+    assert f"```sh\n{command}\n```" in run_diff(capfd, *arguments, "-o", "markdown")
+    assert "evicted after: 43 (38.3 to 48.1) s → 21.9 (21.4 to 23.6) s" in read_diff(capfd, *arguments, "--verbose")
+    assert (row["change"], row["b"]) == ("shared_cores", [21.9, 23.6, 21.4])
+
+
+@pytest.mark.parametrize(
+    ("shared", "alone", "change"),
+    [([40, 44], [20, 22], "shared_cores"), ([40, 44], [4, 5], "changed"), ([20, 22], [40, 44], "changed")],
+    ids=["as much as it lost", "more than it lost", "slower alone"],
+)
+def test_shared_cores_explain_only_the_time_that_was_lost(shared, alone, change):
+    assert get_change(compare(".", EVICTION, shared, alone), EVICTION) == change
+
+
+@pytest.mark.parametrize(("nodes", "change"), [(1, "changed"), (2, "shared_cores")])
+def test_without_load_samples_the_schedule_decides(monkeypatch, nodes, change):
+    attempt = get_attempt("eviction")
+    attempt = replace(attempt, extra={**attempt.extra, "side_by_side": nodes})
+    read_raw = Reading.raw
+    monkeypatch.setattr(
+        Reading, "raw", lambda reading: {name: text for name, text in read_raw(reading).items() if name != "load.jsonl"}
+    )
+    assert get_change(compare(".", EVICTION, [40, 44], [20, 22], eviction=attempt), EVICTION) == change
+
+
+def test_another_grace_period_is_listed_on_shared_cores():
+    result = compare(GRACE_PERIOD, SHUTDOWN, [30.5], [22.5])
+    text = diff_text.write(result, is_brief=True).format_markdown()
+
+    assert "30.5 s → 22.5 s" in text
+    assert "Soft threshold, grace period of 60 s" in text
+
+
+@pytest.mark.parametrize(
+    ("folder", "label"), [(GRACE_PERIOD, "Hard threshold"), ("experiments/build-time", "Compile time")]
+)
+def test_an_effect_whose_times_did_not_change_is_left_to_verbose(capfd, folder, label):
+    arguments = (SHARED, ALONE, "--experiment", ROOT / folder)
+    assert label not in read_diff(capfd, *arguments)
+    assert label in read_diff(capfd, *arguments, "--verbose")
+
+
+def test_a_logged_time_is_a_sample(capfd):
+    assert "compile_s" not in read_diff(capfd, SHARED, ALONE, "--experiment", ROOT / "experiments/build-time")
+
+
+def test_the_command_selects_the_distribution_and_the_gates():
+    attempt = get_attempt("eviction")
+    environment = replace(attempt.environment, must_agree={"provider": "digitalocean"})
+    plain = Cell(distro="k3s", version="v1.37.1+k3s1")
+    gated = replace(plain, gates=(Gate.parse("MemoryQoS=true"),))
+    attempts = [replace(attempt, cell=cell, environment=environment) for cell in (plain, gated)]
+
+    assert format_commands(attempts, []) == [
+        "lab run --provider digitalocean --distro k3s --versions v1.37.1+k3s1 "
+        "--gate-leg v1.37.1+k3s1:MemoryQoS=true --stages eviction --parallel 1"
+    ]
