@@ -26,6 +26,7 @@ from lab.observe.warnings import list_pod_warnings
 from lab.report.analysis import Analysis, build_analyses
 from lab.report.ci import render_junit
 from lab.report.opening import format_opening
+from lab.report.reproduction import describe_for_run
 from lab.report.selection import Selection, group_attempts
 from lab.report.summary import list_notes
 from lab.report.summary_files import format_upgrades, write_reports
@@ -90,11 +91,10 @@ class RunReport:
 
     def _show_analysis(self, analysis: Analysis) -> None:
         """Print the answer, its table and what did not hold. For the article they fit on one screen."""
-        total = f"{analysis.count()}."
         if analysis.group.is_reference:
             self._say(f"{analysis.describe_run()}:")
         if self.flags.as_json:
-            self._say(total)
+            self._show_totals(analysis)
             return
         is_brief = self._is_brief()
         # The values and notes of a quick run appear in no summary.
@@ -113,7 +113,12 @@ class RunReport:
             console.show(f"The stage {text}")
         _explain_unknown(analysis, with_notes=not with_values)
         typer.echo(format_upgrades(analysis.group.attempts, self.lab.experiment), nl=False)
-        console.show(total)
+        self._show_totals(analysis)
+
+    def _show_totals(self, analysis: Analysis) -> None:
+        if reproduced := describe_for_run(analysis):
+            self._say(reproduced)
+        self._say(f"{analysis.count()}.")
 
     def _show_origin(self, readings: Sequence[Reading], reused: Sequence[Attempt]) -> None:
         """Say what this run has measured, and where that is. Earlier results must not pass for its own."""

@@ -263,10 +263,19 @@ class Analysis:
         if not incomplete or self.group.is_superseded:
             return ""
         cells = [cell for cell in self.group.cells if any(attempt.cell == cell for attempt in incomplete)]
-        command = _format_run_command(cells, (attempt.stage for attempt in incomplete))
+        command = self._format_command(cells, (attempt.stage for attempt in incomplete))
+        return f"To measure what is missing, run `{command} --missing` with your usual options."
+
+    def suggest_measuring_alone(self, cells: Sequence[Cell], stage: str) -> str:
+        """Return a sentence with the command that measures a stage on one node at a time."""
+        command = self._format_command(cells, [stage])
+        return f"To measure one node at a time, run `{command} --parallel 1` with your usual options."
+
+    def _format_command(self, cells: Sequence[Cell], stages: Iterable[str]) -> str:
+        command = _format_run_command(cells, stages)
         if provider := self.group.facts.get("provider"):
             command += f" --provider {provider}"
-        return f"To measure what is missing, run `{command} --missing` with your usual options."
+        return command
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""

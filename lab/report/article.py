@@ -3,15 +3,56 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import cache
 
-from lab.claims.language import Claim, parse_claims
+from lab.claims.language import Claim, applies, parse_claims
 from lab.core.bundled import BUNDLED
+from lab.core.model import Cell
 from lab.core.texts import read_text
 
+TITLE = "An Empty resources: {} Makes Kubernetes 1.34 to 1.36 Pods BestEffort"
 SUBJECT_YAML = "spec:\n  resources: {}"
 EMPTY_BLOCK_CLAIM = "class-empty-block"
+FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A finding of the article, and the claims that state it. The effect of the first claim shows it."""
+
+    topic: str
+    stage: str
+    claims: tuple[str, ...]
+
+
+FINDINGS = (
+    Finding("the QoS class", "class", (EMPTY_BLOCK_CLAIM, FIXED_CLAIM, "class-controls")),
+    Finding("the kernel's settings", "kernel", ("kernel-empty-block", "kernel-fixed", "kernel-container-limits-stay")),
+    Finding("the share of CPU", "cpu", (CPU_CLAIM, "cpu-equal")),
+    Finding("the quota's answer", "quota", ("quota-empty-block", "quota-fixed", "quota-controls")),
+    Finding("the eviction order", "eviction", ("eviction-order", "eviction-not-by-class", "eviction-no-kernel-kill")),
+)
+
+
+def list_claims(finding: Finding) -> list[Claim]:
+    """Return the bundled claims that state a finding."""
+    return [claim for claim in _read_bundled_claims() if claim.id in finding.claims]
+
+
+def has_bug(cell: Cell) -> bool:
+    """Return whether an empty pod-level block is predicted to decide the QoS class in this cell."""
+    return _applies(EMPTY_BLOCK_CLAIM, cell)
+
+
+def has_fix(cell: Cell) -> bool:
+    """Return whether the cell has pod-level resources and the fix. One without that feature has no bug either."""
+    return _applies(FIXED_CLAIM, cell)
+
+
+def _applies(name: str, cell: Cell) -> bool:
+    return any(claim.id == name and applies(claim, cell) for claim in _read_bundled_claims())
 
 
 def get_subject(claims: Sequence[Claim]) -> str:
@@ -29,11 +70,10 @@ def has_effect_if_missed(claim: Claim) -> bool:
 
 
 def _is_bundled(claim: Claim, name: str) -> bool:
-    return claim.id == name and claim.digest in _read_bundled_digests()
+    return claim.id == name and any(claim.digest == bundled.digest for bundled in _read_bundled_claims())
 
 
 @cache
-def _read_bundled_digests() -> frozenset[str]:
+def _read_bundled_claims() -> tuple[Claim, ...]:
     text = read_text(BUNDLED / "CLAIM.md")
-    claims = parse_claims(text, on_error=lambda error: None)
-    return frozenset(claim.digest for claim in claims)
+    return tuple(parse_claims(text, on_error=lambda error: None))

@@ -15,9 +15,10 @@ from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 
 RULE = (
-    f"A share of CPU or a time agrees if it is off the article's value or range by at most {TOLERANCE:.0%} "
-    f"of the larger number, and a share also within {SHARE_NOISE * 100:.0f} percentage points; all else must be equal."
+    f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
+    f"or by {SHARE_NOISE * 100:.0f} percentage points; all else in this table must be equal."
 )
+STAGE_TABLES = "The tables of the stages show the article's value if it gives one for any version of the column."
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {
     "vcpus": "number of CPUs",
@@ -30,7 +31,7 @@ NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "conte
 
 
 def describe_agreement(analysis: Analysis) -> str:
-    """Say where the results disagree with the article. Columns of the reference beside the user's do not count."""
+    """Say which values of the first table differ from the article's. The reference's columns do not count."""
     cells = analysis.ordered_cells
     disagreements = []
     gaps = []
@@ -46,12 +47,10 @@ def describe_agreement(analysis: Analysis) -> str:
     compared = agreeing + verdicts.count(False)
     if not compared:
         return ""
-    subject = "The reference results" if analysis.group.is_reference else "Your results"
-    tally = f"{agreeing} of {compared} compared"
-    caveat = f" Not compared, because the measurement gave no valid value: {_join(gaps)}." if gaps else ""
-    if not disagreements:
-        return f"**{subject} agree with the article** in every value that both have here ({tally}).{caveat}"
-    return f"**{subject} disagree with the article on {_join(disagreements)}.** Values that agree: {tally}.{caveat}"
+    tally = f"Values that agree with the article's: {agreeing} of {compared} compared."
+    difference = f" There is a difference in {join_with_and(disagreements)}." if disagreements else ""
+    caveat = f" Not compared, because the measurement gave no valid value: {join_with_and(gaps)}." if gaps else ""
+    return tally + difference + caveat
 
 
 def _list_failed_cells(analysis: Analysis, finding: Finding, cells: Sequence[Cell]) -> list[Cell]:
@@ -69,6 +68,7 @@ def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:
     sentences = [_describe_setup(analysis, findings), _describe_versions(cells), RULE]
     if not all(outcome.published for finding in findings for outcome in finding.outcomes):
         sentences.append(f"`{PLACEHOLDER}`: the article gives no value.")
+    sentences.append(STAGE_TABLES)
     return " ".join(sentence for sentence in sentences if sentence)
 
 
@@ -105,7 +105,7 @@ def _describe_setup(analysis: Analysis, findings: Sequence[Finding]) -> str:
             differences += _list_differences(attempt)
     if not differences:
         return "The recorded setup is the article's."
-    return f"The setup differs from the article's in {_join(list(dict.fromkeys(differences)))}."
+    return f"The setup differs from the article's in {join_with_and(list(dict.fromkeys(differences)))}."
 
 
 def _list_differences(attempt: Reading) -> list[str]:
@@ -136,9 +136,10 @@ def _describe_versions(cells: Sequence[Cell]) -> str:
             pairs.append(f"{cell.version} with the article's {partner.version}")
     if not pairs:
         return ""
-    return f"Releases are matched by minor version: {_join(list(dict.fromkeys(pairs)))}."
+    return f"Releases are matched by minor version: {join_with_and(list(dict.fromkeys(pairs)))}."
 
 
-def _join(texts: Sequence[str]) -> str:
+def join_with_and(texts: Sequence[str]) -> str:
+    """Join texts as ``a, b and c``."""
     *others, last = texts
     return f"{', '.join(others)} and {last}" if others else last

@@ -5,35 +5,21 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from statistics import median
 from typing import Any
 
 from lab.claims.expressions import evaluate_expression
-from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.claims.language import Claim, evaluate_effect
 from lab.core.model import Cell
 from lab.report import article, article_values
 from lab.report.analysis import Analysis, EffectRow
-from lab.results.reading import Reading
-from lab.stages import by_name
-from lab.stages.eviction.observation import Evictions
 
 TOLERANCE = 0.1
 """By how much of the larger one two measured numbers may differ and still agree."""
 SHARE_NOISE = 0.03
 """A share of CPU varies by 0.015 between runs on an idle machine, so two of them can differ by twice that."""
-TOPICS = {
-    article.EMPTY_BLOCK_CLAIM: "the QoS class",
-    "kernel-empty-block": "`oom_score_adj`",
-    "quota-empty-block": "the quota's answer",
-    article.CPU_CLAIM: "the share of CPU",
-    "eviction-order": "the eviction order",
-}
+TOPICS = {finding.claims[0]: finding.topic for finding in article.FINDINGS}
 """The article's five findings, by the claim whose effect shows them."""
 RATIO_EFFECT = "percent(ratio)"
-TIME_LABEL = "Time until the last pod is evicted (median)"
-TIME_TOPIC = "the time until the last eviction"
-TIME_QUANTITY = "evicted after"
-LAST_POD = "evict-gua-emp"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,17 +49,12 @@ def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[Finding]:
         if row := analysis.evaluate_effect(claim, cells):
             findings.append(_build_finding(analysis, claim, row, cells))
     findings.sort(key=lambda finding: all(outcome.good is not False for outcome in finding.outcomes))
-    if any(finding.topic and finding.stage == "eviction" for finding in findings):
-        attempts = analysis.index_attempts("eviction")
-        outcomes = [_compare_time(attempts.get(cell.name), cell) for cell in cells]
-        findings.append(Finding(label=TIME_LABEL, stage="eviction", outcomes=outcomes, topic=TIME_TOPIC))
     return findings
 
 
-def is_near(measured: float, published: Sequence[float], noise: float = 0.0) -> bool:
-    """Return whether a number is in the published range, or within the tolerance of its nearer end."""
-    nearest = min(max(measured, min(published)), max(published))
-    return math.isclose(measured, nearest, rel_tol=TOLERANCE, abs_tol=noise)
+def is_near(measured: float, published: float) -> bool:
+    """Return whether a share of CPU agrees with the published one."""
+    return math.isclose(measured, published, rel_tol=TOLERANCE, abs_tol=SHARE_NOISE)
 
 
 def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
@@ -114,32 +95,5 @@ def _compare_ratio(measured: object, published: float | None, outcome: Outcome) 
         return outcome
     # The article has one decimal. Near a threshold of its claim, the effect has more.
     text = max(outcome.text, f"{measured:.1%}", key=len)
-    agrees = None if published is None else is_near(measured, [published], SHARE_NOISE)
+    agrees = None if published is None else is_near(measured, published)
     return replace(outcome, text=text, agrees=agrees)
-
-
-def _compare_time(attempt: Reading | None, cell: Cell) -> Outcome:
-    points = article_values.get_points(cell)
-    published = article_values.list_numbers(points, "eviction", LAST_POD, TIME_QUANTITY)
-    seconds = _compute_last_eviction(attempt)
-    outcome = Outcome(text=NOT_MEASURED if seconds is None else f"{seconds:.1f} s")
-    if not published:
-        return outcome
-    agrees = None if seconds is None else is_near(seconds, published)
-    return replace(outcome, published=article_values.format_range(published, "{:.1f}") + " s", agrees=agrees)
-
-
-def _compute_last_eviction(attempt: Reading | None) -> float | None:
-    """Return the median of the repetitions, or None unless each is valid and has a time for every pod."""
-    if attempt is None or not isinstance(attempt.observation, Evictions) or not attempt.observation.is_valid:
-        return None
-    by_repetition: dict[int, list[float]] = {}
-    for value in by_name[attempt.stage].values(attempt.observation):
-        if value.quantity != TIME_QUANTITY:
-            continue
-        if not isinstance(value.value, int | float):
-            return None
-        by_repetition.setdefault(value.repetition, []).append(value.value)
-    if not by_repetition:
-        return None
-    return median(max(times) for times in by_repetition.values())

@@ -12,7 +12,7 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.report import article, article_remarks, findings, grids, pictures, pivot, runs, summary, versions
+from lab.report import article, article_remarks, findings, grids, pictures, pivot, reproduction, runs, summary, versions
 from lab.report.analysis import Analysis, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Selection, StageTable
@@ -81,6 +81,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
         pictures=pictures,
         grids=grids,
         pivot=pivot,
+        reproduction=reproduction,
         runs=runs,
         versions=versions,
         selection=selection,

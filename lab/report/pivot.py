@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import TypeVar, get_args
 
 from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
+from lab.report import article_values
 from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid, fits_page
+from lab.report.published import Points
 from lab.report.versions import name_cells
 from lab.stages.common.tables import Entry, Section, Table
 
@@ -29,18 +32,33 @@ def build_all_grids(analysis: Analysis) -> dict[str, dict[Section, list[Grid]]]:
 def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     """Return the grids of a stage, for every section."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
-    for attempt in analysis.group.comparisons[stage].attempts:
+    comparison = analysis.group.comparisons[stage]
+    has_same_pods = article_values.has_same_pods(comparison)
+    for attempt in comparison.attempts:
         if attempt.observation is None:
             continue
+        points = article_values.get_points(attempt.cell) if has_same_pods else {}
         for table in _list_tables(analysis, stage, attempt.observation):
             by_cell = tables.setdefault((table.section, table.index), {})
-            by_cell[attempt.cell] = table
+            by_cell[attempt.cell] = _add_published(table, stage, points)
     grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
     for (section, _), by_cell in tables.items():
         grid = merge_tables(by_cell, analysis.group.cells)
+        if any(table.has_times for table in by_cell.values()):
+            advice = analysis.suggest_measuring_alone(list(by_cell), stage)
+            grid = replace(grid, caption=f"{grid.caption}. {advice}")
         if grid.columns:
             grids[section].append(grid)
     return grids
+
+
+def _add_published(table: Table, stage: str, points: Points) -> Table:
+    entries = []
+    for entry in table.entries:
+        subject = entry.subject
+        published = points.get((stage, subject.pod, subject.quantity), ()) if subject else ()
+        entries.append(replace(entry, published=tuple(published)))
+    return replace(table, entries=entries)
 
 
 def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:
@@ -205,5 +223,6 @@ def _merge_entries(versions: Sequence[Mapping[Key, Entry]]) -> dict[Key, Entry]:
         values = [entry.measurement.value for entry in entries if entry.measurement]
         text = first.measurement.format(values) if first.measurement else first.text
         tone = first.tone if all(entry.tone == first.tone for entry in entries) else ""
-        merged[key] = replace(first, text=text, tone=tone)
+        published = tuple(chain.from_iterable(entry.published for entry in entries))
+        merged[key] = replace(first, text=text, tone=tone, published=published)
     return merged

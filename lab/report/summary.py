@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
 from lab.core.model import Cell, Verdict
-from lab.report import article, article_remarks
+from lab.report import article, article_remarks, reproduction
 from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
 from lab.report.findings import Outcome, list_findings
 from lab.report.grids import Column, Grid, fits_page, split
@@ -130,7 +130,8 @@ def _render_answer(analysis: Analysis, *, is_in_title: bool) -> str:
 
 def _render_overview(analysis: Analysis) -> list[str]:
     cells, further_cells = split_effect_cells(analysis)
-    paragraphs = _render_grids([_build_effects_grid(analysis, cells)])
+    paragraphs = [paragraph(reproduction.describe_for_report(analysis))]
+    paragraphs += _render_grids([_build_effects_grid(analysis, cells)])
     paragraphs.append(paragraph(article_remarks.describe_agreement(analysis)))
     paragraphs.append(paragraph(article_remarks.describe_method(analysis, cells + further_cells)))
     if further := _render_grids([_build_effects_grid(analysis, further_cells)]):
@@ -291,7 +292,11 @@ def _render_grids(grids: Iterable[Grid]) -> list[str]:
 
 def _highlight(entry: Entry) -> str:
     text = protect(entry.text)
-    return f"**{text}**" if entry.tone == "bad" else text
+    if entry.tone == "bad":
+        text = f"**{text}**"
+    if published := entry.format_published():
+        text += f" (article: {protect(published)})"
+    return text
 
 
 def _collapse(title: str, paragraphs: Iterable[str]) -> str:

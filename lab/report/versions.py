@@ -55,6 +55,11 @@ def name_exactly(cell: Cell) -> str:
     return _add_gates(cell.version, cell)
 
 
+def name_in_sentence(cell: Cell) -> str:
+    """Name a cell with its patch release, and without a comma: ``v1.37.1 (fix off)``."""
+    return f"{cell.version} ({describe_gates(cell)})" if cell.gates else cell.version
+
+
 def join_names(names: Sequence[str]) -> str:
     """Join the distinct names of cells, with semicolons if a name has a comma: ``v1.36.5; v1.37.1, fix off``."""
     separator = "; " if any("," in name for name in names) else ", "

@@ -30,7 +30,7 @@ from lab.stages.common.context import REJECTED, StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Subject, Table, Tone, format_known, label_pods
 
 FAILURES_FILE = "not-running.json"
 
@@ -96,20 +96,24 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
     # If one pod needs the names of its containers, all get them: containers of one name then share their rows.
     names_containers = any(len(pod.containers) > 1 for pod in node.pods.values())
     settings = []
-    scores = {}
+    scores = []
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
         for entry in _iter_settings(pod, names_containers=names_containers):
-            settings.append(replace(entry, column=label))
+            (quantity,) = entry.row
+            settings.append(replace(entry, column=label, subject=Subject(name, quantity)))
         for container in pod.containers:
             owner = f"{label}, container {container.name}" if names_containers else label
-            scores[f"oom_score: {owner}"] = format_known(container.oom_score)
-    weights = [Entry((name,), format_file(WEIGHT, cgroup), WEIGHT) for name, cgroup in node.parents.items()]
-    weights.sort(key=lambda entry: entry.row)
+            score = format_known(container.oom_score)
+            scores.append(Entry((owner,), score, "oom_score", subject=Subject(name, "oom_score")))
+    weights = []
+    for name in sorted(node.parents):
+        weight = format_file(WEIGHT, node.parents[name])
+        weights.append(Entry((name,), weight, WEIGHT, subject=Subject("", f"{name} {WEIGHT}")))
     return [
         Table(("Setting",), settings),
         Table(("Slice",), weights, "details"),
-        Table.from_diagnostics(scores),
+        Table(("Pod",), scores, "details", caption="`oom_score` also depends on the memory that a process uses"),
     ]
 
 

@@ -16,7 +16,7 @@ from lab.stages.common.context import POD_START_S, StageContext, describe_failur
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
 from lab.stages.common.pod_values import PODS
-from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import Entry, Labels, Subject, Table, Tone, format_known, label_pods
 
 pods = partial(Experiment.select_pods, stage="class")
 
@@ -72,15 +72,22 @@ RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return the class of every pod, and that of its cgroup if any differs."""
+    """Return the class of every pod, that of its cgroup if any differs, and the pod-level block if any is empty."""
     entries = []
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
         status = pod.status_class
         path = pod.cgroup_class
         spec = pod.listed.spec if pod.listed else None
+        block = pod.listed.stored if pod.listed else None
         entries += [
-            Entry((label,), format_known(status), "status.qosClass", choose_tone(status, spec)),
+            Entry(
+                (label,),
+                format_known(status),
+                "status.qosClass",
+                choose_tone(status, spec),
+                subject=Subject(name, "class"),
+            ),
             Entry(
                 (label,),
                 format_known(path),
@@ -88,8 +95,22 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
                 choose_tone(path, spec),
                 is_default=path == status,
             ),
+            Entry(
+                (label,),
+                _describe_block(block),
+                "spec.resources",
+                is_default=block != "{}",
+                subject=Subject(name, "pod-level block"),
+            ),
         ]
     return [Table(("Pod",), entries)]
+
+
+def _describe_block(stored: str | None) -> str:
+    """The table of the pods has the values of a block, which are too wide for this one."""
+    if stored in (None, "absent", "{}"):
+        return format_known(stored)
+    return "has values"
 
 
 def choose_tone(qos: str | None, spec: Mapping[str, Any] | None) -> Tone:

@@ -17,7 +17,7 @@ from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
-from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import Entry, Labels, Subject, Table, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
@@ -159,7 +159,13 @@ def tables(answers: Answers, labels: Labels) -> list[Table]:
         dry = answers.pods[name].dry_run.meaning
         real = answers.pods[name].create.meaning
         entries += [
-            Entry((label,), format_known(real), "Creation", tones.get(real, "")),
+            Entry(
+                (label,),
+                format_known(real),
+                "Creation",
+                tones.get(real, ""),
+                subject=Subject(name, "answer of the quota"),
+            ),
             Entry((label,), format_known(dry), "Dry run", tones.get(dry, ""), is_default=dry == real),
         ]
     return [Table(("Pod",), entries)]

@@ -90,6 +90,14 @@ def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, mon
     assert "- a note of the stage" in capfd.readouterr().out
 
 
+@pytest.mark.parametrize("flags", [[], ["--json"]], ids=str)
+def test_a_run_of_the_article_says_what_it_reproduced(experiment, node, capfd, tmp_path, flags):
+    assert main([*RUN, str(ROOT), "--results", str(tmp_path / "results"), *flags]) == EXIT_OK
+    out, err = capfd.readouterr()
+    text = " ".join((err if flags else out).split())
+    assert "with the fix were reproduced: the QoS class on v1.37.1. No version with the bug was measured" in text
+
+
 def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experiment, node, capfd, tmp_path):
     location = [str(ROOT), "--results", str(tmp_path / "results")]
     assert main([*RUN, *location, "--quick"]) == EXIT_OK

@@ -82,13 +82,13 @@ def assert_article_is_beside_the_droplets(markdown, page):
         ["refuses it", "admits it"],
         ["14.3%", "99.8%"],
         ["unchanged", "unchanged"],
-        ["**19.5 to 29.9 s (differs)**"] * 2,
     ]
     page = html.unescape(page.partition('<section id="other-results"')[0])
     for label, value in zip(LABELS, ("14.3%", "99.8%"), strict=True):
         assert re.search(f'<td data-version="{re.escape(label)}".*article.*{value}', page)
     for text in (markdown, page):
-        assert "Your results disagree with the article on the time" in text
+        assert f"All five findings of the article were reproduced on {LABELS[0]}." in text
+        assert "article: 19.5 to 29.9" in text
         assert "from the article's in the busy neighbour between measurements (stopped instead of running)." in text
         assert "matched by minor version" not in text
 

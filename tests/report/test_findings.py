@@ -1,5 +1,7 @@
-"""The article's values beside the lab's, in the first table of the summary."""
+"""The article's values beside the lab's, in the first table and in the tables of the stages."""
 
+import html
+import re
 import shutil
 from dataclasses import replace
 
@@ -9,7 +11,8 @@ from lab.claims import history
 from lab.experiment import Experiment
 from lab.report import article_remarks, article_values, page, summary
 from lab.report.analysis import build_analyses
-from lab.report.findings import SHARE_NOISE, is_near, list_findings
+from lab.report.findings import is_near, list_findings
+from lab.report.pivot import build_grids
 from lab.report.selection import select
 from lab.results.reading import read_all
 from lab.stages import by_name
@@ -19,7 +22,6 @@ from tests.helpers import bundled_results
 EXPERIMENT = Experiment.load(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")
 CPU = "the share of CPU"
-TIME = "the time until the last eviction"
 
 
 @pytest.fixture(scope="module")
@@ -70,7 +72,7 @@ def test_the_recorded_digests_are_those_of_the_bundled_pods(readings):
 
 def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
     table = compare(readings)
-    assert len(table) == 6
+    assert len(table) == 5
     assert table[CPU] == [
         ("9.5%", "14.3%", False),
         ("12.6%", "12.1%", True),
@@ -78,29 +80,22 @@ def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
         ("102.7%", "99.8%", True),
         ("99.1%", "", None),
     ]
-    assert table["`oom_score_adj`"][2:4] == [("1000", "1000", True), ("-997", "", None)]
-    assert table[TIME][0] == ("44.7 s", "19.5 to 29.9 s", False)
+    assert table["the kernel's settings"][2:4] == [("1000", "1000", True), ("-997", "", None)]
 
 
 @pytest.mark.parametrize("report", [summary, page])
 def test_both_reports_say_what_differs(readings, report):
     top = report.render(*analyse(readings)).partition("<details>")[0]
     assert "14.3%" in top
-    assert f"disagree with the article on {CPU} (1.34) and {TIME} (1.34 to 1.37)." in top
+    assert f"20 of 21 compared. There is a difference in {CPU} (1.34)." in top
+    assert "19.5" not in top
     assert "the distribution (upstream instead of k3s), the provider (local instead of digitalocean)" in top
     assert "v1.35.12 with the article's v1.35.9." in top
 
 
-@pytest.mark.parametrize(("seconds", "agrees"), [(17, False), (18.5, True), (25, True), (33, True), (34, False)])
-def test_a_number_agrees_in_or_near_the_range(seconds, agrees):
-    assert is_near(seconds, [20, 30]) is agrees
-
-
 def test_one_stage_is_compared_alone(readings):
     (analysis,), _ = analyse([pick(readings, "quota")])
-    assert "agree with the article** in every value that both have here (1 of 1" in (
-        article_remarks.describe_agreement(analysis)
-    )
+    assert article_remarks.describe_agreement(analysis) == "Values that agree with the article's: 1 of 1 compared."
     assert "neighbour" not in article_remarks.describe_method(analysis, analysis.ordered_cells)
 
 
@@ -121,26 +116,20 @@ def test_a_missing_value_neither_agrees_nor_disagrees(readings, stage):
     assert article_remarks.describe_agreement(analysis) == ""
 
 
-@pytest.mark.parametrize("held", [False, None])
-def test_the_time_does_not_count_unless_the_hog_held_its_target(readings, held):
-    reading = pick(readings, "eviction")
-    first, *others = reading.observation.repetitions
-    observation = replace(reading.observation, repetitions=(replace(first, held=held), *others))
-    assert compare([replace(reading, observation=observation)])[TIME] == [("not measured", "19.5 to 29.9 s", None)]
-
-
 def test_an_agreement_names_a_failed_measurement_but_not_one_that_never_ran(readings):
     cpu = pick(readings, "cpu")
     invalid = replace(cpu, view={**cpu.view, "ratio": None})
     (analysis,), _ = analyse([pick(readings, "class"), pick(readings, "class", "v1.34.12"), invalid])
     assert article_remarks.describe_agreement(analysis).endswith(
-        f"(2 of 2 compared). Not compared, because the measurement gave no valid value: {CPU} (1.36)."
+        f"2 of 2 compared. Not compared, because the measurement gave no valid value: {CPU} (1.36)."
     )
 
 
 def test_a_version_that_the_article_lacks_is_not_compared(readings):
     newest = [reading for reading in readings if reading.cell.minor == 38]
-    assert "article" not in summary.render(*analyse(newest))
+    text = summary.render(*analyse(newest))
+    assert summary.ARTICLE_ROW not in text
+    assert "(article: " not in text
 
 
 def test_the_numbers_come_from_the_file(readings, published):
@@ -173,4 +162,42 @@ def test_other_pods_are_not_beside_the_article(readings, tmp_path, old, new, is_
 
 @pytest.mark.parametrize(("share", "agrees"), [(0.12, True), (0.08, True), (0.143, False)])
 def test_a_share_within_the_variation_between_runs_agrees(share, agrees):
-    assert is_near(share, [0.106], SHARE_NOISE) is agrees
+    assert is_near(share, 0.106) is agrees
+
+
+def cut_section(report, text, stage):
+    if report is page:
+        return html.unescape(text.partition(f'id="{stage}"')[2].partition("</section>")[0])
+    return text.partition(f"## {by_name[stage].title}\n")[2].partition("\n## ")[0]
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_every_published_value_stands_beside_ours_in_the_section_of_its_stage(readings, report):
+    for cell, points in article_values.load()[0].cells.items():
+        analyses, selection = analyse([item for item in readings if article_values.find_cell(item.cell) == cell])
+        text = report.render(analyses, selection)
+        entries = {}
+        for stage in {stage for stage, _, _ in points}:
+            grids = build_grids(analyses[0], stage)
+            for grid in grids["main"] + grids["details"]:
+                for _, row in grid.iter_rows():
+                    entries |= {(stage, e.subject.pod, e.subject.quantity): e for e in row if e.subject}
+        for key, values in points.items():
+            entry = entries[key]
+            texts = [value if isinstance(value, str) else entry.subject.template.format(value) for value in values]
+            pattern = f"{re.escape(entry.text)}[^|()]{{0,24}}[(>]article: {re.escape(' to '.join(texts))}[)<]"
+            assert re.search(pattern, cut_section(report, text, key[0])), (cell.label, key)
+
+
+def test_a_column_of_several_versions_has_the_range_of_the_articles_values(readings):
+    assert "**9.5% to 12.6%** (article: 10.6% to 14.3%)" in summary.render(*analyse(readings))
+
+
+@pytest.mark.parametrize("report", [summary, page])
+@pytest.mark.parametrize("stage", ["eviction", "eviction-priority"])
+def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measures_them_alone(readings, report, stage):
+    text = report.render(*analyse([pick(readings, stage, "v1.34.12"), pick(readings, stage, "v1.37.1")]))
+    section = cut_section(report, text, stage)
+    assert text.count("last eviction") == section.count("last eviction") == 1
+    assert "other nodes that share its cores" in section
+    assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --provider local --parallel 1" in section

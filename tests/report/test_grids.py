@@ -61,7 +61,8 @@ def test_versions_with_equal_values_share_a_column(readings):
 
 def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
     headers = list(columns_of(find(readings), "class"))[1:]
-    assert headers == [f"status.qosClass\n{versions}" for versions in ("1.34 to 1.36", "1.37", "1.37, fix off")]
+    classes = [f"status.qosClass\n{versions}" for versions in ("1.34 to 1.36", "1.37", "1.37, fix off")]
+    assert headers == [*classes, "spec.resources"]
 
 
 def test_a_wide_table_shows_first_what_differs_between_versions(readings):

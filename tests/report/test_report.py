@@ -445,8 +445,8 @@ def test_a_cell_with_a_changed_feature_gate_is_named_in_words():
 def test_a_quick_run_shows_the_observations_of_each_stage():
     [(header, rows)], _ = terminal.build_stage_tables(build_analysis(attempt("v1.37.1", "class")), "class")
 
-    assert header == ["Pod", "status.qosClass\n1.37"]
-    assert ["no requests", "BestEffort"] in rows
+    assert header == ["Pod", "status.qosClass", "spec.resources"]
+    assert ["no requests", "BestEffort", "absent"] in rows
 
 
 def test_a_label_with_a_pipe_character_keeps_its_column():

@@ -34,10 +34,20 @@ class Measurement:
 
 
 @dataclass(frozen=True, slots=True)
+class Subject:
+    """The declared value that an entry shows. ``pod`` is empty for the node. ``template`` formats a number of it."""
+
+    pod: str
+    quantity: str
+    template: str = "{:g}"
+
+
+@dataclass(frozen=True, slots=True)
 class Entry:
     """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
 
     Reports omit a row or a column in which every entry ``is_default``, such as ``memory.min`` of 0.
+    A stage names the ``subject``, and a report adds what the article has ``published`` about it.
     """
 
     row: tuple[str, ...]
@@ -46,21 +56,36 @@ class Entry:
     tone: Tone = ""
     is_default: bool = False
     measurement: Measurement | None = None
+    subject: Subject | None = None
+    published: tuple[float | str, ...] = ()
 
     @classmethod
     def from_measurement(
-        cls, row: tuple[str, ...], measurement: Measurement | None, column: str, tone: Tone = ""
+        cls,
+        row: tuple[str, ...],
+        measurement: Measurement | None,
+        column: str,
+        tone: Tone = "",
+        subject: Subject | None = None,
     ) -> Entry:
         """Return the entry of a measurement, which is None if it is missing."""
         if measurement is None:
-            return cls(row, UNKNOWN, column)
+            return cls(row, UNKNOWN, column, subject=subject)
         text = measurement.format([measurement.value])
-        return cls(row, text, column, tone, measurement=measurement)
+        return cls(row, text, column, tone, measurement=measurement, subject=subject)
 
     @property
     def is_known(self) -> bool:
         """Whether the value was measured."""
         return self.text != UNKNOWN
+
+    def format_published(self) -> str:
+        """Format the published texts and the range of the published numbers; empty if there are none."""
+        texts = [point for point in self.published if isinstance(point, str)]
+        numbers = [point for point in self.published if not isinstance(point, str)]
+        if numbers and self.subject:
+            texts.append(_join_ends(numbers, self.subject.template, " to "))
+        return " or ".join(dict.fromkeys(texts))
 
     def agrees_with(self, other: Entry) -> bool:
         """Return whether two versions have the same value, or measurements that differ only by noise."""
@@ -76,6 +101,7 @@ class Table:
     """One version's share of a table. ``index`` has the headers of the entries' ``row``.
 
     Versions that differ get a column each, or a row each if the table ``has_versions_in_rows``.
+    If it ``has_times`` that shared cores can change, reports add the command that measures one node at a time.
     """
 
     index: tuple[str, ...]
@@ -83,6 +109,7 @@ class Table:
     section: Section = "main"
     caption: str = ""
     has_versions_in_rows: bool = False
+    has_times: bool = False
 
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:

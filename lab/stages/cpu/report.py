@@ -11,7 +11,7 @@ from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
-from lab.stages.common.tables import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
+from lab.stages.common.tables import Columns, Entry, Labels, Measurement, Subject, Table, Tone, format_range, label_pods
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 from lab.stages.cpu.window import WindowUsage
@@ -41,7 +41,7 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
         received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if has_result else None
         entries += [
             Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
-            Entry.from_measurement(row, received, "Received", _choose_tone(shares, name)),
+            Entry.from_measurement(row, received, "Received", _choose_tone(shares, name), _name_cores(name)),
         ]
     if len(shares.compare) > 1:
         last = shares.compare[-1]
@@ -51,9 +51,17 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
         relative = None if ratio is None else _measure_share(ratio, "{:.1%}")
         entries += [
             Entry(row, "", "Requested"),
-            Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last)),
+            Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last), _name_ratio(last)),
         ]
     return Table(("Pod",), entries, caption="The received CPU is the median of a version's repetitions")
+
+
+def _name_cores(pod: str) -> Subject:
+    return Subject(pod, "CPU received", "{:.3f}")
+
+
+def _name_ratio(pod: str) -> Subject:
+    return Subject(pod, "CPU against the first pod", "{:.1%}")
 
 
 def _measure_share(value: float, template: str, unit: str = "") -> Measurement:
@@ -86,15 +94,16 @@ def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
     entries = []
     for name, cores in group_cores(shares).items():
         median = statistics.median(cores) if cores else None
-        texts = {
-            "cores received, median": format_range([median], "{:.3f}"),
-            "cores received, range": format_range(cores, "{:.3f}"),
-            "cores by cpu.weight alone": format_range([compute_fair_share(shares, name)], "{:.3f}"),
-        }
-        if name == shares.compare[-1] and len(shares.compare) > 1:
-            texts["relative to the first pod"] = format_range([compute_ratio(shares)], "{:.1%}")
         label = labels.get(name, name)
-        entries += [Entry((label, quantity), text) for quantity, text in texts.items()]
+        fair_share = compute_fair_share(shares, name)
+        entries += [
+            Entry((label, "cores received, median"), format_range([median], "{:.3f}"), subject=_name_cores(name)),
+            Entry((label, "cores received, range"), format_range(cores, "{:.3f}")),
+            Entry((label, "cores by cpu.weight alone"), format_range([fair_share], "{:.3f}")),
+        ]
+        if name == shares.compare[-1] and len(shares.compare) > 1:
+            ratio = format_range([compute_ratio(shares)], "{:.1%}")
+            entries.append(Entry((label, "relative to the first pod"), ratio, subject=_name_ratio(name)))
     return Table(("Pod", "CPU"), entries, "details")
 
 

@@ -10,12 +10,16 @@ from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Measurement, Table, format_known, format_range
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Measurement, Subject, Table, format_known, format_range
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
 USAGE_NOISE_MIB = 6
 """Versions whose working sets differ by at most this are shown as one range."""
+TIMES_CAPTION = (
+    "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
+    "the hog allocates. They do not show a difference between versions"
+)
 
 
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
@@ -25,6 +29,7 @@ def tables(evictions: Evictions, labels: Labels) -> list[Table]:
         _compare_with_requests(evictions, pods, labels),
         _list_predictions(evictions, pods, labels),
         _list_fitting_models(evictions, pods),
+        _list_times(evictions.repetitions),
         Table.from_diagnostics(_summarize_repetitions(evictions.repetitions)),
     ]
 
@@ -46,12 +51,13 @@ def _compare_with_requests(evictions: Evictions, pods: Sequence[RankedPod], labe
     entries = []
     for name, short in evictions.pods.items():
         row = (labels.get(name, name),)
-        entries += _describe_pod(row, by_name.get(short))
-        entries.append(Entry(row, _format_positions(evictions, short), "Evicted as number"))
+        entries += _describe_pod(row, name, by_name.get(short))
+        positions = _format_positions(evictions, short)
+        entries.append(Entry(row, positions, "Evicted as number", subject=Subject(name, "evicted as number")))
     return Table(("Pod",), entries, caption="Usage is the working set before the memory pressure")
 
 
-def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
+def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Entry]:
     if pod is None:
         titles = ("QoS class", "Memory request", "Memory usage", "Usage against request")
         return [Entry(row, UNKNOWN, title) for title in titles]
@@ -64,7 +70,7 @@ def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
         Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
         Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
-        Entry.from_measurement(row, usage, "Memory usage"),
+        Entry.from_measurement(row, usage, "Memory usage", subject=Subject(name, "working set")),
         Entry.from_measurement(row, distance, "Usage against request"),
     ]
 
@@ -99,33 +105,49 @@ def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Tab
             answer = "yes" if name in fitting else "no"
         texts[f"The order fits {model.title} (`{name}`)"] = answer
     texts["Repetitions"] = str(len(evictions.repetitions))
-    texts["Kernel OOM kills"] = format_known(evictions.oom_kills)
     entries = [Entry((name,), text) for name, text in texts.items()]
+    kills = format_known(evictions.oom_kills)
+    entries.append(Entry(("Kernel OOM kills",), kills, subject=Subject("", "kills by the kernel")))
     return Table(("Result",), entries, "details")
+
+
+def _list_times(repetitions: Sequence[Repetition]) -> Table:
+    first = [entry.evicted[0] for entry in repetitions if entry.evicted]
+    last = [entry.evicted[-1] for entry in repetitions if entry.evicted]
+    gaps_s = []
+    for entry in repetitions:
+        gaps_s += entry.gaps_s
+    reclaim = format_range([entry.first_reclaim_s for entry in repetitions])
+    end = format_range([eviction.after_s for eviction in last])
+    available = format_range([eviction.available_mib for eviction in first], "{:.0f}")
+    reclaim_subject = Subject("", "first reclaim after", "{:.1f}")
+    end_subject = Subject(last[0].pod, "evicted after", "{:.1f}") if last else None
+    available_subject = Subject(first[0].pod, "available when evicted") if first else None
+    entries = [
+        Entry(("first reclaim (s after the hog started)",), reclaim, subject=reclaim_subject),
+        Entry(("first eviction (s)",), format_range([eviction.after_s for eviction in first])),
+        Entry(("last eviction (s)",), end, subject=end_subject),
+        Entry(("between evictions (s)",), format_range(gaps_s)),
+        Entry(("memory.available at the first eviction (MiB)",), available, subject=available_subject),
+    ]
+    return Table(("Timing",), entries, "details", caption=TIMES_CAPTION, has_times=True)
 
 
 def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
     first = [entry.evicted[0] for entry in entries if entry.evicted]
-    last = [entry.evicted[-1] for entry in entries if entry.evicted]
-    gaps_s = []
     slow_kills = 0
     ranked: set[str] = set()
     spared: set[str] = set()
     for entry in entries:
-        gaps_s += entry.gaps_s
         slow_kills += len(entry.slow_kills)
         ranked.update(entry.ranked_critical)
         spared.update(entry.refused_critical)
-    available_mib = [eviction.available_mib for eviction in first]
     no_pods = "none" if first else UNKNOWN
     return {
-        "first reclaim (s after the hog started)": format_range([entry.first_reclaim_s for entry in entries]),
-        "first eviction (s)": format_range([eviction.after_s for eviction in first]),
-        "last eviction (s)": format_range([eviction.after_s for eviction in last]),
-        "between evictions (s)": format_range(gaps_s),
         "kills that timed out, dated by their cleanup": format_known(slow_kills if first else None),
-        "memory.available at the first eviction (MiB)": format_range(available_mib, "{:.0f}"),
-        "MemAvailable after it, median (MiB)": format_range([entry.held_mib for entry in entries], "{:.0f}"),
+        "MemAvailable after the first eviction, median (MiB)": format_range(
+            [entry.held_mib for entry in entries], "{:.0f}"
+        ),
         "critical pods ranked": ", ".join(sorted(ranked)) or no_pods,
         "critical pods spared": ", ".join(sorted(spared)) or no_pods,
     }

@@ -1,0 +1,152 @@
+"""Say which of the article's five findings were reproduced. Only the verdicts of the bundled claims decide."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.claims.language import applies
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, Verdict
+from lab.report import article, article_values
+from lab.report.analysis import Analysis, get_worst
+from lab.report.article_remarks import join_with_and
+from lab.report.versions import name_in_sentence
+from lab.results.reading import Reading
+
+CellsByTopic = Mapping[str, Sequence[Cell]]
+PASSING = (Verdict.HELD, Verdict.MISSED)
+"""A claim that missed its prediction is not falsified, so its effect is there."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result:
+    """The worst verdict of a finding's claims in a cell. It is None if the pods or claims are not the article's."""
+
+    topic: str
+    cell: Cell
+    verdict: Verdict | None
+
+
+def describe_for_report(analysis: Analysis) -> str:
+    """Return the paragraph of the summary and the page, or an empty string if the results are not about the article."""
+    # The reference leaves out what the user has measured, and must not answer for what the user has not.
+    if analysis.supplements_own_results:
+        return ""
+    sentences = list_sentences(analysis, scope="here")
+    if not sentences:
+        return ""
+    answer, *others = sentences
+    return " ".join([f"**{answer}**", *others, *_list_misses(analysis), f"The article is *{article.TITLE}*."])
+
+
+def describe_for_run(analysis: Analysis) -> str:
+    """Return the closing line of a run, or an empty string. What ``--missing`` took from the reference has none."""
+    if analysis.group.is_reference:
+        return ""
+    return " ".join(list_sentences(analysis, scope="in this run"))
+
+
+def list_sentences(analysis: Analysis, *, scope: str) -> list[str]:
+    """Return the answer, the worst news first, and then what it leaves open.
+
+    Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
+    """
+    results = _list_results(analysis)
+    if all(result.verdict is None for result in results):
+        return []
+    with_bug = [result for result in results if article.has_bug(result.cell)]
+    with_fix = [result for result in results if article.has_fix(result.cell)]
+    falsified = _select(results, Verdict.FALSIFIED)
+    reproduced = _select(with_bug, *PASSING)
+    sentences = _state_answer(falsified, reproduced)
+    if fixed := _select(with_fix, *PASSING):
+        sentences.append(f"Its results with the fix were reproduced{_locate(fixed)}.")
+    if unknown := _select(results, Verdict.UNKNOWN):
+        sentences.append(f"Unknown: {_name(unknown)}.")
+    if edited := _select(results, None):
+        sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
+    return sentences + _list_unmeasured(results, scope)
+
+
+def _list_results(analysis: Analysis) -> list[Result]:
+    counted = [attempt for attempt in analysis.group.attempts if attempt.is_counted and not attempt.quick]
+    attempts = {(attempt.stage, attempt.cell): attempt for attempt in counted}
+    cells = [cell for cell in analysis.ordered_cells if article.has_bug(cell) or article.has_fix(cell)]
+    results = []
+    for finding in article.FINDINGS:
+        for cell in cells:
+            if attempt := attempts.get((finding.stage, cell)):
+                has_same_pods = article_values.has_same_pods(analysis.group.comparisons[finding.stage])
+                verdict = _judge(finding, attempt) if has_same_pods else None
+                results.append(Result(topic=finding.topic, cell=cell, verdict=verdict))
+    return results
+
+
+def _judge(finding: article.Finding, attempt: Reading) -> Verdict | None:
+    verdicts = {(judgement.claim, judgement.claim_digest): judgement.verdict for judgement in attempt.judgements}
+    keys = [(claim.id, claim.digest) for claim in article.list_claims(finding) if applies(claim, attempt.cell)]
+    if any(key not in verdicts for key in keys):
+        return None
+    return get_worst(verdicts[key] for key in keys)
+
+
+def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByTopic:
+    return group_pairs((result.topic, result.cell) for result in results if result.verdict in verdicts)
+
+
+def _state_answer(falsified: CellsByTopic, reproduced: CellsByTopic) -> list[str]:
+    if falsified:
+        sentences = [f"{_count(falsified)} not reproduced{_locate(falsified)}."]
+        if reproduced:
+            sentences.append(f"Reproduced: {_name(reproduced)}.")
+        return sentences
+    if reproduced:
+        return [f"{_count(reproduced)} reproduced{_locate(reproduced)}."]
+    return ["These results cannot tell whether the article's five findings hold."]
+
+
+def _count(cells_by_topic: CellsByTopic) -> str:
+    number = len(cells_by_topic)
+    if number == len(article.FINDINGS):
+        return "All five findings of the article were"
+    verb = "was" if number == 1 else "were"
+    return f"{number} of the article's five findings {verb}"
+
+
+def _locate(cells_by_topic: CellsByTopic) -> str:
+    """Continue a sentence with the versions, and with the topics unless all five have the same versions."""
+    versions = {_name_versions(cells) for cells in cells_by_topic.values()}
+    if len(cells_by_topic) == len(article.FINDINGS) and len(versions) == 1:
+        return f" on {versions.pop()}"
+    return f": {_name(cells_by_topic)}"
+
+
+def _name(cells_by_topic: CellsByTopic) -> str:
+    by_versions = group_pairs((_name_versions(cells), topic) for topic, cells in cells_by_topic.items())
+    return "; ".join(f"{join_with_and(topics)} on {versions}" for versions, topics in by_versions.items())
+
+
+def _name_versions(cells: Sequence[Cell]) -> str:
+    return join_with_and([name_in_sentence(cell) for cell in cells])
+
+
+def _list_unmeasured(results: Sequence[Result], scope: str) -> list[str]:
+    topics = [finding.topic for finding in article.FINDINGS]
+    measured = {result.topic for result in results}
+    with_bug = {result.topic for result in results if article.has_bug(result.cell)}
+    sentences = []
+    if not with_bug:
+        sentences.append(f"No version with the bug was measured {scope}.")
+    elif only_fixed := [topic for topic in topics if topic in measured - with_bug]:
+        sentences.append(f"Not measured {scope} on a version with the bug: {join_with_and(only_fixed)}.")
+    if missing := [topic for topic in topics if topic not in measured]:
+        sentences.append(f"Not measured {scope}: {join_with_and(missing)}.")
+    return sentences
+
+
+def _list_misses(analysis: Analysis) -> list[str]:
+    missed = _select(_list_results(analysis), Verdict.MISSED)
+    if not missed:
+        return []
+    return [f"A prediction was missed, but not falsified, for {_name(missed)}."]

@@ -1,0 +1,160 @@
+"""The sentences that say which of the article's five findings were reproduced."""
+
+import html
+from dataclasses import replace
+
+import pytest
+
+from lab.claims import history
+from lab.core.model import Verdict
+from lab.experiment import Experiment
+from lab.report import article, page, summary
+from lab.report.analysis import build_analyses
+from lab.report.reproduction import describe_for_report, describe_for_run, list_sentences
+from lab.report.selection import group_attempts, select
+from lab.results.reading import read_all
+from tests.conftest import ROOT
+from tests.helpers import bundled_results
+
+EXPERIMENT = Experiment.load(ROOT)
+CLAIMS = history.read(ROOT / "CLAIM.md")
+AFFECTED = "v1.34.12"
+FIXED = "v1.37.1"
+FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
+ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
+WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
+WITHOUT_CPU = "the QoS class, the kernel's settings, the quota's answer and the eviction order"
+
+
+@pytest.fixture(scope="module")
+def reference():
+    return read_all(bundled_results.list_attempts(), CLAIMS)
+
+
+def measure(reference, *labels, stage=None):
+    """Return attempts of the reference as if the user had measured them."""
+    chosen = [reading for reading in reference if reading.cell.label in labels and stage in (None, reading.stage)]
+    return [replace(reading, run_id="20270101T000000Z-0000", is_reference=False) for reading in chosen]
+
+
+def change(readings, label, claim, **fields):
+    changed = []
+    for reading in readings:
+        judgements = []
+        for judgement in reading.judgements:
+            is_chosen = (reading.cell.label, judgement.claim) == (label, claim)
+            judgements.append(replace(judgement, **fields) if is_chosen else judgement)
+        changed.append(replace(reading, judgements=tuple(judgements)))
+    return changed
+
+
+def analyse(readings):
+    selection = select(readings, EXPERIMENT)
+    return build_analyses(selection.groups, CLAIMS.claims, EXPERIMENT), selection
+
+
+def say(readings):
+    analyses, _ = analyse(readings)
+    return list_sentences(analyses[0], scope="here")
+
+
+def test_each_finding_names_bundled_claims_of_its_stage():
+    for finding in article.FINDINGS:
+        claims = article.list_claims(finding)
+        assert {(claim.id, claim.stage) for claim in claims} == {(name, finding.stage) for name in finding.claims}
+
+
+def test_five_findings(reference):
+    assert say(measure(reference, AFFECTED, FIXED)) == [ALL_FIVE, WITH_FIX]
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report):
+    text = html.unescape(report.render(*analyse(measure(reference, "v1.36.5", FIXED))))
+    parts = [
+        "All five findings of the article were reproduced on v1.36.5.",
+        "A prediction was missed, but not falsified, for the share of CPU on v1.36.5.",
+        article.TITLE,
+        "What happens",
+    ]
+    assert sorted(parts, key=text.index) == parts
+
+
+def test_a_falsified_finding_comes_first(reference):
+    readings = change(measure(reference, AFFECTED, FIXED), AFFECTED, "cpu-starved", verdict=Verdict.FALSIFIED)
+    assert say(readings) == [
+        "1 of the article's five findings was not reproduced: the share of CPU on v1.34.12.",
+        f"Reproduced: {WITHOUT_CPU} on v1.34.12.",
+        WITH_FIX,
+    ]
+
+
+@pytest.mark.parametrize(("label", "claim"), [(FIXED, "quota-fixed"), (AFFECTED, "quota-controls")])
+def test_a_falsified_fix_or_control_counts_too(reference, label, claim):
+    readings = change(measure(reference, AFFECTED, FIXED), label, claim, verdict=Verdict.FALSIFIED)
+    assert say(readings)[0] == f"1 of the article's five findings was not reproduced: the quota's answer on {label}."
+
+
+def test_an_unknown_finding(reference):
+    readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", verdict=Verdict.UNKNOWN)
+    assert say(readings) == [
+        f"4 of the article's five findings were reproduced: {WITHOUT_CPU} on v1.34.12.",
+        "Unknown: the share of CPU on v1.34.12.",
+    ]
+
+
+def test_an_edited_claim_reproduces_nothing(reference):
+    readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", claim_digest="edited")
+    assert say(readings)[1:] == ["Not judged, because the pods or claims have changed: the share of CPU on v1.34.12."]
+
+
+def test_a_single_stage(reference):
+    (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
+    assert describe_for_run(analysis) == (
+        "1 of the article's five findings was reproduced: the share of CPU on v1.34.12. "
+        f"Not measured in this run: {WITHOUT_CPU}."
+    )
+
+
+def test_only_a_fixed_version(reference):
+    assert say(measure(reference, FIXED)) == [
+        "These results cannot tell whether the article's five findings hold.",
+        WITH_FIX,
+        "No version with the bug was measured here.",
+    ]
+
+
+def test_a_stage_that_only_the_fixed_version_has(reference):
+    sentences = say(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
+    assert sentences[-1] == f"Not measured here on a version with the bug: {WITHOUT_CPU}."
+
+
+def test_a_version_with_the_fix_off_has_the_bug(reference):
+    answer = "All five findings of the article were reproduced on v1.37.1 (fix off)."
+    assert say(measure(reference, FIX_OFF)) == [answer]
+
+
+def test_k3s_cells(reference):
+    readings = []
+    for reading in measure(reference, AFFECTED, FIXED):
+        cell = replace(reading.cell, distro="k3s", version=f"{reading.cell.version}+k3s1")
+        readings.append(replace(reading, cell=cell))
+    assert say(readings) == [
+        "All five findings of the article were reproduced on v1.34.12+k3s1.",
+        "Its results with the fix were reproduced on v1.37.1+k3s1.",
+    ]
+
+
+def test_the_reference_never_fills_a_gap(reference):
+    (own, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
+    assert describe_for_report(own).startswith(
+        "**1 of the article's five findings was reproduced: the share of CPU on v1.34.12.** "
+        f"Not measured here: {WITHOUT_CPU}."
+    )
+    assert [describe_for_report(other) + describe_for_run(other) for other in others] == [""]
+
+
+def test_a_quick_run_reproduces_nothing(reference):
+    readings = [replace(reading, quick=True) for reading in measure(reference, AFFECTED)]
+    [analysis] = build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
+    assert describe_for_run(analysis) == ""
