@@ -21,6 +21,7 @@ Key = TypeVar("Key")
 Row = tuple[str, ...]
 ALL_VERSIONS = "all"
 EVERY_VERSION = "every version"
+SHARED_CORES = "A difference in time need not come from the version, because nodes can share cores"
 FEW_COLUMNS = 4
 
 
@@ -44,9 +45,10 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
     for (section, _), by_cell in tables.items():
         grid = merge_tables(by_cell, analysis.group.cells)
-        if any(table.has_times for table in by_cell.values()):
+        if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
             advice = analysis.suggest_measuring_alone(list(by_cell), stage)
-            grid = replace(grid, caption=f"{grid.caption}. {advice}")
+            sentences = filter(None, [grid.caption, SHARED_CORES, advice])
+            grid = replace(grid, caption=". ".join(sentences))
         if grid.columns:
             grids[section].append(grid)
     return grids

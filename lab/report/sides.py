@@ -18,10 +18,7 @@ from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import SAMPLED, Rule, Value
-
-SECONDS = "_s"
-"""The end of the name by which claims read a time. A value in a container's log declares its unit in no other way."""
+from lab.stages.common.declarations import SAMPLED, SECONDS, Rule, Value
 
 
 class EffectValue(NamedTuple):
@@ -176,8 +173,7 @@ def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str
 
 
 def _describe(value: Value) -> Description:
-    is_time = value.unit == "s" or value.key.endswith(SECONDS)
-    time_name = (value.key or value.name or value.label) if is_time else ""
+    time_name = (value.key or value.name or value.label) if value.is_time else ""
     return Description(value.subject, value.source, value.step, value.owner, time_name)
 
 

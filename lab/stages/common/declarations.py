@@ -96,6 +96,8 @@ class Rule:
     is_aggregate: bool = False
 
 
+SECONDS = "_s"
+"""The end of the name by which claims read a time. A value in a container's log declares its unit in no other way."""
 EXACT = Rule()
 SETTING = Rule(is_setting=True)
 RESPONSE = Rule(is_setting=True, is_response=True)
@@ -129,6 +131,11 @@ class Value:
     key: str = ""
     subject: str = ""
     is_withheld: bool = False
+
+    @property
+    def is_time(self) -> bool:
+        """Whether it is a time in seconds."""
+        return self.unit == "s" or self.key.endswith(SECONDS)
 
     @property
     def quantity_in_step(self) -> str:

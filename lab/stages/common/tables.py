@@ -58,6 +58,7 @@ class Entry:
     measurement: Measurement | None = None
     subject: Subject | None = None
     published: tuple[float | str, ...] = ()
+    is_time: bool = False
 
     @classmethod
     def from_measurement(
@@ -101,7 +102,6 @@ class Table:
     """One version's share of a table. ``index`` has the headers of the entries' ``row``.
 
     Versions that differ get a column each, or a row each if the table ``has_versions_in_rows``.
-    If it ``has_times`` that shared cores can change, reports add the command that measures one node at a time.
     """
 
     index: tuple[str, ...]
@@ -109,7 +109,11 @@ class Table:
     section: Section = "main"
     caption: str = ""
     has_versions_in_rows: bool = False
-    has_times: bool = False
+
+    @property
+    def has_times(self) -> bool:
+        """Whether it shows a time, which shared cores can change."""
+        return any(entry.is_time and not entry.is_default for entry in self.entries)
 
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:

@@ -18,7 +18,7 @@ USAGE_NOISE_MIB = 6
 """Versions whose working sets differ by at most this are shown as one range."""
 TIMES_CAPTION = (
     "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
-    "the hog allocates. They do not show a difference between versions"
+    "the hog allocates"
 )
 
 
@@ -124,13 +124,13 @@ def _list_times(repetitions: Sequence[Repetition]) -> Table:
     end_subject = Subject(last[0].pod, "evicted after", "{:.1f}") if last else None
     available_subject = Subject(first[0].pod, "available when evicted") if first else None
     entries = [
-        Entry(("first reclaim (s after the hog started)",), reclaim, subject=reclaim_subject),
-        Entry(("first eviction (s)",), format_range([eviction.after_s for eviction in first])),
-        Entry(("last eviction (s)",), end, subject=end_subject),
-        Entry(("between evictions (s)",), format_range(gaps_s)),
+        Entry(("first reclaim (s after the hog started)",), reclaim, subject=reclaim_subject, is_time=True),
+        Entry(("first eviction (s)",), format_range([eviction.after_s for eviction in first]), is_time=True),
+        Entry(("last eviction (s)",), end, subject=end_subject, is_time=True),
+        Entry(("between evictions (s)",), format_range(gaps_s), is_time=True),
         Entry(("memory.available at the first eviction (MiB)",), available, subject=available_subject),
     ]
-    return Table(("Timing",), entries, "details", caption=TIMES_CAPTION, has_times=True)
+    return Table(("Timing",), entries, "details", caption=TIMES_CAPTION)
 
 
 def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:

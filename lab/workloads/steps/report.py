@@ -106,7 +106,7 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
                 row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
                 rows.setdefault(row, []).append(event)
     for row, events in rows.items():
-        yield Entry(row, _format_times(events, origin))
+        yield Entry(row, _format_times(events, origin), is_time=True)
 
 
 def _is_routine(event: Event, snapshot: Snapshot) -> bool:

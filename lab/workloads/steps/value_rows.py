@@ -44,7 +44,7 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
             text = format_with_unit(value.value, value.unit)
             is_news = text != previous and (value.value is not None or bool(value.table_order))
             row = (step, labels.get(pod, pod) or NODE_LABEL, quantity)
-            entries.append(Entry(row, text, is_default=not (matters and is_news)))
+            entries.append(Entry(row, text, is_default=not (matters and is_news), is_time=value.is_time))
             previous = text
     entries.sort(key=lambda entry: step_names.index(entry.row[0]))
     return entries

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from typing import NamedTuple
 
 from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
@@ -138,15 +139,23 @@ HEALTHY = {"ready": "true", "restarts": "0", "reason": "Completed", "exit_code":
 """The values that can show the failure of a container, and their text if they do not."""
 
 
-def _collect_texts(watched: Watched) -> dict[tuple[str, str, str], list[str]]:
-    """Return the text of every repetition by pod, owner and label. A pod has its own values only with a limit."""
-    points: dict[tuple[str, str, str], list[str]] = {}
+class _Row(NamedTuple):
+    pod: str
+    owner: str
+    label: str
+    is_time: bool
+
+
+def _collect_texts(watched: Watched) -> dict[_Row, list[str]]:
+    """Return the text of every repetition. A pod has its own values only with a limit."""
+    points: dict[_Row, list[str]] = {}
     for index, run in enumerate(watched.runs):
         for name, pod in run.items():
             for value in POD.list_table_values(pod):
                 is_hidden = value.owner == POD_TITLE and not pod.usage.limit_mib
                 if value.value is not None and not is_hidden:
-                    texts = points.setdefault((name, value.owner, value.label), [UNKNOWN] * len(watched.runs))
+                    row = _Row(name, value.owner, value.label, value.is_time)
+                    texts = points.setdefault(row, [UNKNOWN] * len(watched.runs))
                     texts[index] = str(value.value)
     return points
 
@@ -154,7 +163,7 @@ def _collect_texts(watched: Watched) -> dict[tuple[str, str, str], list[str]]:
 def tables(watched: Watched, labels: Labels) -> list[Table]:
     """Return a column per container, with the values of all repetitions where they differ."""
     entries = []
-    for (pod, container, name), texts in _collect_texts(watched).items():
+    for (pod, container, name, is_time), texts in _collect_texts(watched).items():
         row = name
         if watched.is_user_mode and name in ("run_s", "throttled_periods"):
             row += " (unrepresentative)"
@@ -162,7 +171,7 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
         column = f"{labels.get(pod, pod)}: {container}"
         is_unhealthy = name in HEALTHY and text != HEALTHY[name]
         shows_failure = is_unhealthy and _has_ever_failed(watched, pod, container)
-        entries.append(Entry((row,), text, column, "bad" if shows_failure else ""))
+        entries.append(Entry((row,), text, column, "bad" if shows_failure else "", is_time=is_time))
     return [Table(("Value",), entries), Table.from_diagnostics(summarize_load(watched.loads))]
 
 
