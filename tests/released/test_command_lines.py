@@ -178,6 +178,9 @@ lab scan --helm shop -f production.yaml
 RELEASE_0_11_0 = """\
 lab diff v1.37.1 v1.38.0-rc.0 --experiment experiments/survey --verbose
 """
+RELEASE_0_12_0 = """\
+lab try - --versions 1.36,1.37 --strict
+"""
 DOCUMENTED = (
     RELEASE_0_1_0_A
     + RELEASE_0_1_0_B
@@ -188,6 +191,7 @@ DOCUMENTED = (
     + RELEASE_0_9_0
     + RELEASE_0_10_0
     + RELEASE_0_11_0
+    + RELEASE_0_12_0
 )
 GONE = """\
 lab demo

@@ -17,6 +17,7 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
+from lab.core.model import Verdict
 from lab.core.version import Version
 from lab.experiment import Experiment
 from lab.results.identity.revisions import CHANGES, list_missed_changes
@@ -24,6 +25,7 @@ from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read_all
 from lab.results.store import Store
 from lab.stages import by_name
+from tests.helpers.raw import decide
 from tests.helpers.stored_files import find_files
 
 RELEASES = sorted(path.parent for path in find_files(Path(__file__).parent, "*/views.json"))
@@ -96,6 +98,16 @@ def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
     for attempt in attempts.values():
         assert list_changes(attempt, experiment) == ()
         assert names.isdisjoint(change.name for change in list_missed_changes(attempt, experiment))
+
+
+def test_a_claim_reads_the_status_that_an_earlier_release_stored():
+    attempts = {attempt.stage: attempt for attempt in Store(Path(__file__).parent / "0.12.0/results").attempts()}
+    limits = "steps.grow.pods.web.status.containerStatuses[0].resources.limits"
+    expression = f"{limits}.cpu == '400m' and 'memory' not in {limits}"
+
+    (judgement,) = decide(by_name["steps"], attempts["steps"].raw(), expression)
+
+    assert judgement.verdict is Verdict.HELD
 
 
 def test_pods_that_ran_without_a_token_are_of_an_earlier_release_and_not_edited(tmp_path):

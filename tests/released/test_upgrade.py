@@ -15,7 +15,14 @@ from lab.results.store import Store
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
-EARLIER = {"0.7.1": "784077fe", "0.8.0": "a5d59e55", "0.9.0": "f0ac0366", "0.10.1": "feb6c72d", "0.11.2": "0bdb8045"}
+EARLIER = {
+    "0.7.1": "784077fe",
+    "0.8.0": "a5d59e55",
+    "0.9.0": "f0ac0366",
+    "0.10.1": "feb6c72d",
+    "0.11.2": "0bdb8045",
+    "0.12.0": "7fe1bca8",
+}
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
 RUN = "20261227T000000Z-0000"
