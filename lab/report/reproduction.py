@@ -59,9 +59,11 @@ def list_sentences(analysis: Analysis, *, scope: str) -> list[str]:
     with_fix = [result for result in results if article.has_fix(result.cell)]
     falsified = _select(results, Verdict.FALSIFIED)
     reproduced = _select(with_bug, *PASSING)
-    sentences = _state_answer(falsified, reproduced)
-    if fixed := _select(with_fix, *PASSING):
-        sentences.append(f"Its results with the fix were reproduced{_locate(fixed)}.")
+    fixed = _select(with_fix, *PASSING)
+    sentences = _state_answer(falsified, reproduced) if with_bug or falsified or not fixed else []
+    if fixed:
+        owner = "Its" if sentences else "The article's"
+        sentences.append(f"{owner} results with the fix were reproduced{_locate(fixed)}.")
     if unknown := _select(results, Verdict.UNKNOWN):
         sentences.append(f"Unknown: {_name(unknown)}.")
     if edited := _select(results, None):

@@ -118,8 +118,7 @@ def test_a_single_stage(reference):
 
 def test_only_a_fixed_version(reference):
     assert say(measure(reference, FIXED)) == [
-        "These results cannot tell whether the article's five findings hold.",
-        WITH_FIX,
+        WITH_FIX.replace("Its", "The article's"),
         "No version with the bug was measured here.",
     ]
 
