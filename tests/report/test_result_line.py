@@ -100,7 +100,7 @@ def test_a_stage_without_claims_gives_all_of_a_few_values():
 
 def test_a_stage_without_claims_gives_only_the_bad_ones_of_many_values(monkeypatch):
     monkeypatch.setattr("lab.report.result_line.MAX_VALUES_CHARS", 100)
-    assert describe(NEW, "class", []) == "the class stage ended with no claims. It measured 6 values."
+    assert describe(NEW, "class", []) == "the class stage ended with no claims. It measured 8 values."
     assert describe(OLD, "class", []).endswith(
         "among them emp-burstable, status.qosClass = BestEffort; emp-guaranteed, status.qosClass = BestEffort."
     )
