@@ -1,8 +1,8 @@
-"""Time `lab try` on a folder of manifests, and compare it with another checkout, such as that of an earlier release.
+"""Time `lab check` on a folder of rendered manifests, against `lab try --strict` and against plain kubectl.
 
-    python benchmarks/gate.py FOLDER OTHER_CHECKOUT [--versions A,B]
+    python benchmarks/gate.py FOLDER [--versions A,B]
 
-It also submits the folder's objects, without its CustomResourceDefinitions, once and ten times to one API server.
+It also checks the folder's objects, without its CustomResourceDefinitions, in three and in thirty copies.
 Keep the machine idle, and fill the cache first.
 """
 
@@ -10,64 +10,82 @@ import argparse
 import os
 import subprocess
 import sys
+import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
+
+import yaml
 
 from lab.cli.setup import get_cache_folder, open_releases
 from lab.core.model import Cell
 from lab.kubernetes import api_server
-from lab.tools.tryout.objects.preparing import build_request, is_definition
-from lab.tools.tryout.objects.reading import ObjectWalker
-from lab.tools.tryout.objects.submitting import Submission, submit
 
-ROOT = Path(__file__).resolve().parent.parent
+REPETITIONS = 3
 
 
-def time_command(checkout, folder, versions):
-    """Return the seconds until the first line of the answer, and until the end."""
-    argv = [sys.executable, "-m", "lab", "try", str(folder), "--versions", versions]
-    environment = {**os.environ, "PYTHONPATH": str(checkout)}
+def run_lab(*arguments):
+    """Return the seconds of a command, and the peak memory of its own process in KiB."""
+    program = (
+        "import resource, sys; from lab.cli.main import start\n"
+        "try: start()\n"
+        "finally: print(resource.getrusage(resource.RUSAGE_SELF).ru_maxrss)"
+    )
     started = time.monotonic()
-    with subprocess.Popen(argv, cwd=checkout, env=environment, stdout=subprocess.PIPE) as process:
-        process.stdout.readline()
-        first_s = time.monotonic() - started
-        process.stdout.read()
-    if process.returncode:
-        sys.exit(f"`lab try` of {checkout} exited with {process.returncode}")
-    return first_s, time.monotonic() - started
+    result = subprocess.run([sys.executable, "-c", program, *map(str, arguments)], capture_output=True, text=True)
+    if result.returncode:
+        sys.exit(f"{result.stdout}{result.stderr}lab {arguments[0]} exited with {result.returncode}")
+    return time.monotonic() - started, int(result.stdout.split()[-1])
 
 
-def time_submissions(folder, version):
-    """Return the number of objects, and the lowest time of three for them and for ten times as many."""
-    walker = ObjectWalker([str(folder)], None)
-    list(walker.stream())
-    objects = [obj for obj in walker.list_objects() if not is_definition(obj.value)]
-    times = {1: [], 10: []}
-    with api_server.start(get_cache_folder(), open_releases(), Cell(distro="upstream", version=version)) as server:
+def time_kubectl(folder, versions):
+    """Return the seconds to start both servers and to run kubectl's dry run on each, side by side."""
+
+    def apply(server):
         server.wait_ready()
-        for copies in [*times] * 3:
-            started = time.monotonic()
-            numbered = enumerate(objects * copies)
-            submit(
-                server.kubectl, [Submission(str(key), build_request(obj.value), obj.namespace) for key, obj in numbered]
-            )
-            times[copies].append(time.monotonic() - started)
-    return len(objects), min(times[1]), min(times[10])
+        server.kubectl.call("apply", "--server-side", "--dry-run=server", "-Rf", str(folder), check=False)
+
+    cells = [Cell(distro="upstream", version=version) for version in versions.split(",")]
+    started = time.monotonic()
+    with ExitStack() as stack, ThreadPoolExecutor() as pool:
+        servers = [stack.enter_context(api_server.start(get_cache_folder(), open_releases(), cell)) for cell in cells]
+        list(pool.map(apply, servers))
+    return time.monotonic() - started
+
+
+def check_copies(folder, versions, copies):
+    objects = []
+    for path in sorted(folder.rglob("*.yaml")):
+        documents = yaml.load_all(path.read_text(), yaml.CSafeLoader)
+        objects += [obj for obj in documents if obj and obj["kind"] != "CustomResourceDefinition"]
+    text = yaml.dump_all(objects, Dumper=yaml.CSafeDumper)
+    with tempfile.TemporaryDirectory() as name:
+        for number in range(copies):
+            Path(name, f"{number}.yaml").write_text(text)
+        return len(objects) * copies, *run_lab("check", name, "--versions", versions)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", type=Path)
-    parser.add_argument("other", type=Path)
-    parser.add_argument("--versions", default="v1.35.12,v1.37.1")
+    parser.add_argument("--versions", default="v1.36.5,v1.37.1")
     options = parser.parse_args()
     folder = options.folder.resolve()
-    verdict_s, total_s = time_command(ROOT, folder, options.versions)
-    _, other_s = time_command(options.other.resolve(), folder, options.versions)
-    objects, once_s, tenfold_s = time_submissions(folder, options.versions.split(",")[-1])
-    print(f"The verdict of the API servers: {verdict_s:.1f} s, {verdict_s / total_s:.2f} of the command's time")
-    print(f"The whole command: {total_s:.1f} s, {total_s / other_s:.2f} of the other checkout's time")
-    print(f"Ten times {objects} objects: {tenfold_s:.1f} s, {tenfold_s / once_s:.1f} times as long as {objects}")
+    check_times = []
+    kubectl_times = []
+    for _ in range(REPETITIONS):
+        check_times.append(run_lab("check", folder, "--versions", options.versions)[0])
+        kubectl_times.append(time_kubectl(folder, options.versions))
+    check_s = min(check_times)
+    print(f"lab check on {os.cpu_count()} cores: {check_s:.1f} s, {check_s / min(kubectl_times):.2f} of kubectl's time")
+    objects, few_s, few_kib = check_copies(folder, options.versions, 3)
+    _, many_s, many_kib = check_copies(folder, options.versions, 30)
+    print(
+        f"Ten times {objects} objects: {many_s / few_s:.1f} times the time, {many_kib / few_kib:.1f} times the memory"
+    )
+    try_s, _ = run_lab("try", folder, "--versions", options.versions, "--strict")
+    print(f"lab try --strict: {try_s:.1f} s, of which lab check takes {check_s / try_s:.2f}")
 
 
 if __name__ == "__main__":

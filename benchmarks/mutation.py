@@ -46,6 +46,13 @@ AREAS = {
         {f"lab.answers.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},
         ["tests/answers"],
     ),
+    "gate": (
+        {
+            **{f"lab.tools.check.{name}": ["*"] for name in ("results", "comparing", "verdict")},
+            "lab.tools.tryout.strict": ["*"],
+        },
+        ["tests/tools/check/test_verdict.py", "tests/tools/tryout/test_pod_changes.py"],
+    ),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
         ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],

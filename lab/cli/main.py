@@ -32,6 +32,9 @@ GC_THRESHOLD = 500_000
 LONG_RUNNING = ("run", "bisect")
 """These keep Python's own threshold, so that their garbage does not pile up."""
 COMMANDS = {
+    "Before an upgrade": {
+        "check": ("check:check", "Will the next version reject your manifests? Needs no node."),
+    },
     "Am I affected?": {
         "scan": ("scan:scan", "Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36."),
         "cure": ("cure:cure", "Print a mitigation that gives new pods the right QoS class."),

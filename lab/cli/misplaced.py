@@ -15,7 +15,7 @@ from lab.core.model import UsageError
 from lab.manifest.owners import is_workload_resource
 
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
-_TAKE_MANIFESTS = ("why", "try", "scan")
+_TAKE_MANIFESTS = ("why", "try", "scan", "check")
 _REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
 _KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".toml")
@@ -198,8 +198,10 @@ def _advise_on_workload(line: CommandLine, position: int) -> str:
     in_cluster = "For that workload in your cluster, run:"
     if line.list_other_operands([position]):
         return in_files + _format("why", *rest, "--name", workload) if line.name == "why" else ""
-    if line.name == "try":
-        return f"{in_cluster}\n  kubectl get {workload} -o yaml | {format_program()} {shlex.join(['try', '-', *rest])}"
+    if line.name in ("try", "check"):
+        return (
+            f"{in_cluster}\n  kubectl get {workload} -o yaml | {format_program()} {shlex.join([line.name, '-', *rest])}"
+        )
     options = rest if line.name == "why" else []
     live = _format("why", "--live", workload, *options)
     return f"{in_cluster}{live}\n{in_files}{_format('why', 'FILE', '--name', workload)}"

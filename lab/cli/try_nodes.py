@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.cli.accounting import show_last_line, show_unevaluated
+from lab.cli.accounting import show_unevaluated
 from lab.cli.provider_options import NodeFlags
-from lab.cli.try_objects import Judged, judge_objects
+from lab.cli.try_objects import judge_objects
 from lab.cli.try_plan import TryFlags, choose_versions, make_plan
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, Interrupted, LabError, combine_exit_codes
 from lab.core.texts import printable
@@ -24,9 +24,13 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.validation import validate
 from lab.terminal import console
-from lab.tools.tryout import renderings, strict
+from lab.tools.check import output as check_output
+from lab.tools.check.reading import Input
+from lab.tools.check.verdict import Verdict
+from lab.tools.common.unevaluated import ABOUT_PODS
+from lab.tools.inputs.walk import Walker
+from lab.tools.tryout import classes, renderings, strict
 from lab.tools.tryout.document import build_document
-from lab.tools.tryout.objects.reading import ObjectWalker
 from lab.tools.tryout.output import answer
 from lab.tools.tryout.output import pod_changes as changes_output
 from lab.tools.tryout.pod_changes import Measured, PodChanges, compare_versions
@@ -48,9 +52,8 @@ class _Ran(NamedTuple):
     code: int
 
 
-def try_input(workloads: Sequence[Workload], walker: ObjectWalker, flags: TryFlags, nodes: NodeFlags) -> int:
+def try_input(workloads: Sequence[Workload], walker: Walker, source: Input, flags: TryFlags, nodes: NodeFlags) -> int:
     """Judge the objects and measure the pods. Print the answer, and return the exit code."""
-    objects = walker.list_objects()
     valid = [workload for workload in workloads if not _list_errors(workload)]
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json), ExitStack() as folders:
@@ -58,23 +61,25 @@ def try_input(workloads: Sequence[Workload], walker: ObjectWalker, flags: TryFla
         with redirect_stdout(sys.stderr) if flags.as_json else nullcontext():
             if flags.gate:
                 console.show(f"With {', '.join(flags.gate)}:")
-            judged = judge_objects(objects, walker.list_unjudged(), flags, nodes)
-            codes = [judged.code, _show_invalid(workloads, judged, flags)]
+            verdict, code = judge_objects(source, flags, nodes)
+            verdict.require_objects(walker.listing.name, flags.namespace, has_pods=bool(workloads))
+            opening = classes.drop_all(verdict)
+            check_output.show_opening(opening, walker.exclusions)
+            codes = [code, _show_invalid(workloads, verdict, flags)]
             results = [_run(group, flags, kept) for group in groups]
             runs = _list_runs(results)
             titles = {name: title for group in groups for name, title in answer.choose_titles(group.workloads).items()}
-            pods = [] if flags.find_limit else compare_versions(runs, titles, judged.changes)
+            pods = [] if flags.find_limit else compare_versions(runs, titles, opening.comparisons)
+            verdict = classes.drop_measured(verdict, pods)
+            changes_output.show_classes(verdict)
             codes += _show_pods(results, pods, flags)
-            show_unevaluated(walker.unevaluated)
-            show_last_line(walker.unevaluated, walker.omissions)
-            failures = strict.list_failures(judged.verdicts, judged.changes, pods, runs, len(workloads) - len(valid))
+            show_unevaluated(entry for entry in walker.unevaluated if entry.reason in ABOUT_PODS)
+            failures = strict.list_failures(verdict, pods, runs, len(workloads) - len(valid))
             if flags.strict and failures:
                 console.show(f"\n--strict fails: {', '.join(failures)}.", "bold red")
-                if any(part.is_failure for part in judged.verdicts.unjudged):
-                    console.show("Render or correct what was not judged, or pass only the other files and folders.")
                 codes.append(EXIT_FALSIFIED)
         if flags.as_json:
-            console.show_json(build_document(judged.verdicts, judged.changes, pods, failures))
+            console.show_json(build_document(verdict, pods, failures))
     return combine_exit_codes(codes)
 
 
@@ -98,10 +103,9 @@ def _plan_groups(
             yield _Group(versions if len(groups) > 1 else "", own, plan, lab)
 
 
-def _show_invalid(workloads: Sequence[Workload], judged: Judged, flags: TryFlags) -> int:
+def _show_invalid(workloads: Sequence[Workload], verdict: Verdict, flags: TryFlags) -> int:
     """Name the pods that get no node, unless the API server has already said why. Return an exit code."""
-    verdicts = [verdict for own in judged.verdicts.by_version.values() for verdict in own.values()]
-    rejected = [verdict.obj.item.value for verdict in verdicts if verdict.reasons]
+    rejected = [result.part.value for result in verdict.results if any(own.causes for own in result.answers.values())]
     code = EXIT_OK
     for workload in workloads:
         errors = _list_errors(workload)

@@ -13,7 +13,6 @@ from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
 from lab.cli.scan import RenderOption
 from lab.cli.setup import set_verbose
 from lab.cli.try_plan import TryFlags, check_flags, choose_versions
-from lab.core.model import UsageError
 from lab.core.texts import printable
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.terminal import console
@@ -133,19 +132,16 @@ def try_pod(
     if live:
         return _try_on_cluster(flags)
     from lab.cli.try_nodes import try_input
-    from lab.tools.tryout.objects.reading import ObjectWalker
+    from lab.tools.check.reading import Selection, read_input
 
     extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
-    walker = ObjectWalker(paths, namespace, extra_kinds, render=render, minors=_list_minors(flags))
+    walker = Walker(paths, "try", namespace, extra_kinds, render=render, minors=_list_minors(flags))
     found = list(walker.stream())
-    has_objects = bool(walker.list_objects())
-    if not (has_objects or found or walker.unevaluated or walker.problems) and (parts := walker.list_unjudged()):
-        lines = [f"  {part.subject.cite()}: {part.reason}" for part in parts]
-        raise UsageError("\n".join([f"{_name_input(flags)}: no object can be judged as it is:", *lines]))
-    needs_pods = real_images or cpu or keep or not has_objects
+    source = read_input(Selection(listing=walker.listing, namespace=namespace, renders=render), lambda: "kubectl")
+    needs_pods = real_images or cpu or keep or not source.has_objects
     workloads = collect_workloads(walker, found, _name_input(flags), needs_pods=needs_pods)
     show_problems(walker.problems)
-    return try_input(_skip_hooks(workloads) if real_images else workloads, walker, flags, nodes)
+    return try_input(_skip_hooks(workloads) if real_images else workloads, walker, source, flags, nodes)
 
 
 def _name_input(flags: TryFlags) -> str:

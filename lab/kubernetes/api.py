@@ -14,6 +14,7 @@ from urllib3.util import Retry
 
 from lab.core.formatting import keep_end
 from lab.core.model import CommandError
+from lab.kubernetes.replies import Reply
 from lab.kubernetes.responses import Response
 
 _PATHS = {
@@ -101,6 +102,13 @@ class Api:
             stdout=response.text if response.ok else "",
             stderr="".join(f"{line}\n" for line in lines),
             seconds=response.elapsed.total_seconds(),
+        )
+
+    def submit(self, path: str, body: Any) -> Reply:
+        """Send an object, and return the reply with its causes."""
+        response = self._send("POST", path, body, _TIMEOUT_S)
+        return Reply.from_http(
+            response.status_code, response.content.decode(errors="replace"), _list_warnings(response)
         )
 
     def _request(self, method: str, path: str, body: Any = None, timeout_s: float = _TIMEOUT_S) -> str:

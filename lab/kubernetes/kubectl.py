@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from lab.core.formatting import keep_end
 from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
+from lab.kubernetes.replies import Reply
 from lab.kubernetes.responses import LOG_STATUS, Response
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
@@ -80,6 +81,10 @@ class Kubectl:
             return self.api.post(path, obj)
         args = ("create", "--raw", path, LOG_STATUS, "-f", "-")
         return Response.from_kubectl(self.call(*args, stdin=json.dumps(obj), check=False, repeatable=True))
+
+    def submit(self, path: str, obj: JSON) -> Reply:
+        """Send a request as :meth:`post` does, and return the reply with its causes."""
+        return self.api.submit(path, obj) if self.api else Reply.from_kubectl(self.post(path, obj))
 
     def wait_ready(self, since: str, deadline: Deadline, observe: Callable[[Status], None]) -> None:
         """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock.

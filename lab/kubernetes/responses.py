@@ -15,6 +15,10 @@ LOG_STATUS = "--vmodule=round_trippers=6"
 _LOG_LINE = re.compile(r"^I\d{4} [\d:.]+ +\d+ round_trippers\.go:\d+\] (.*)\n?", re.MULTILINE)
 _POST_STATUS = re.compile(r'POST"? \S+ (?:status=")?(\d{3}) ')
 """Kubernetes 1.33 has changed the line from plain to structured logging."""
+WARNING_PREFIX = "Warning: "
+_SUBJECT = re.compile(
+    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+:\s)?'
+)
 _NO_VERDICT = (HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
@@ -39,8 +43,8 @@ class Response(Completed):
 
     @property
     def is_rejection(self) -> bool:
-        """Whether the API server has judged the object and refuses it. An admission policy chooses its own status."""
-        return self.status is not None and 400 <= self.status < 500 and self.status not in _NO_VERDICT
+        """Whether the API server has judged the object and refuses it."""
+        return is_rejection(self.status)
 
     def require_verdict(self) -> Response:
         """Raise CommandError unless the API server has accepted or rejected the object."""
@@ -48,3 +52,22 @@ class Response(Completed):
             status = f"HTTP status {self.status}" if self.status else "no response"
             raise CommandError(f"the API server gave no verdict ({status}): {keep_end(self.stderr.strip(), 400)}")
         return self
+
+
+def is_rejection(status: int | None) -> bool:
+    """Return whether an HTTP status is a refusal of the object. An admission policy chooses its own status."""
+    return status is not None and 400 <= status < 500 and status not in _NO_VERDICT
+
+
+def list_reasons(text: str) -> list[str]:
+    """Return the reasons in kubectl's error output."""
+    lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
+    message = "\n".join(line for line in lines if line)
+    reasons = _SUBJECT.sub("", message)
+    # kubectl lists several reasons as bullets, each at the start of a line. One without a field keeps its colon.
+    return [reason.replace("\n", " ").removeprefix(": ") for reason in reasons.removeprefix("* ").split("\n* ")]
+
+
+def list_warnings(text: str) -> list[str]:
+    """Return the API server's warnings in kubectl's error output."""
+    return [line.removeprefix(WARNING_PREFIX) for line in text.splitlines() if line.startswith(WARNING_PREFIX)]

@@ -35,6 +35,12 @@ def make_cells(
     return tuple(by_name.values())
 
 
+def require_all_items(versions: str) -> None:
+    """Raise UsageError for an empty item, as an unset variable leaves it. A gate would pass with one version less."""
+    if not all(item.strip() for item in versions.split(",")):
+        raise UsageError(f"--versions {versions!r} has an empty item; is a variable not set?")
+
+
 def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
     """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
     replaced = {gate.name for gate in overrides if gate.component is None}

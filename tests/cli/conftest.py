@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import subprocess
 import time
@@ -24,8 +23,9 @@ from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import LocalHost
-from lab.tools.tryout.objects import servers
+from lab.tools.check.servers import Servers
 from tests.conftest import ROOT
+from tests.tools.check.fakes import accept_objects
 
 TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.37.1/class").iterdir()}
 UNFIXED_TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/data/captures/v1.34.12/class").iterdir()}
@@ -175,17 +175,6 @@ class FakeBackend:
         yield "journal.log", "the node's journal"
 
 
-def accept_objects(lab, cache, submissions):
-    """Stand in for the API servers of `lab try`, which would otherwise be downloaded or built."""
-    accepted = {"result": "judged", "status": 201, "exit_status": 0, "stderr": ""}
-    return {
-        cell: "".join(
-            json.dumps({"pod": entry.key, "stdout": json.dumps(entry.obj), **accepted}) + "\n" for entry in own
-        )
-        for cell, own in submissions.items()
-    }
-
-
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     """Replace every provider and the Kubernetes installer with the fake. It supports the ``class`` stage."""
@@ -200,5 +189,5 @@ def node(tmp_path, monkeypatch):
     monkeypatch.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], collect=collect))
     monkeypatch.setattr(lab.nodes, "load_provider", lambda name: fake.configure)
     monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: fake)
-    monkeypatch.setattr(servers, "_ask_together", accept_objects)
+    monkeypatch.setattr(Servers, "_ask_together", accept_objects)
     return fake

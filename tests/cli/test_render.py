@@ -289,7 +289,7 @@ def test_a_git_repository_is_not_cloned(monkeypatch, base):
     write({K: f"resources: ['{base}']"})
     monkeypatch.setenv("PATH", "/nonexistent")
 
-    assert list_skipped("scan . --render") == [(".", f"--render does not fetch {base}")]
+    assert list_skipped("scan . --render") == [(".", f"the lab does not fetch {base}")]
 
 
 @needs_kubectl

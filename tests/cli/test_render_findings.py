@@ -365,7 +365,7 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     def plan(workloads, folder, flags, nodes):
         return record(workloads, flags.versions), None
 
-    def try_input(workloads, walker, flags, nodes):
+    def try_input(workloads, walker, source, flags, nodes):
         with ExitStack() as folders:
             return sum(group.plan for group in try_nodes._plan_groups(workloads, flags, nodes, folders))
 

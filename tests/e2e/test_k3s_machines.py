@@ -22,7 +22,7 @@ from tests.e2e.fake_control_plane import ControlPlane
 from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, publish_fake_k3s
 from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
-from tests.tools.tryout.objects.samples import GAUGES
+from tests.tools.check.samples import GAUGES
 
 pytestmark = [pytest.mark.e2e, pytest.mark.alone]
 

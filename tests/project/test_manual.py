@@ -23,7 +23,7 @@ PAGES = find_files(ROOT, "docs/**/*.md")
 COMMAND_PAGES = [page for page in PAGES if page.read_text().startswith("# `lab ")]
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n(# ([\w/-]+\.\w+)\n.*?)^```", re.MULTILINE | re.DOTALL)
-SUBCOMMANDS_WITH_NODES = {"try", "run", "bisect", "nodes", "ssh", "fetch"}
+SUBCOMMANDS_WITH_NODES = {"check", "try", "run", "bisect", "nodes", "ssh", "fetch"}
 # The estimates of time and cost depend on the machine and on its earlier runs.
 ESTIMATE = re.compile(r"(roughly |about \$)[\d.]+")
 

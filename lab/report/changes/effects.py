@@ -130,13 +130,14 @@ def _quote(change: Change, words: str) -> Change:
     match = _FIELD_ERROR.match(words)
     if match is None:
         mention = _MENTION.search(words)
-        return replace(change, topic=words, words=words, steps=_parse_path(mention[0]) if mention else ())
-    steps = _parse_path(match["field"])
+        return replace(change, topic=words, words=words, steps=parse_path(mention[0]) if mention else ())
+    steps = parse_path(match["field"])
     topic = f"{format_steps(steps, is_general=True)}: {match['type'] or ''}"
     return replace(change, topic=topic, words=words, steps=steps)
 
 
-def _parse_path(path: str) -> Steps:
+def parse_path(path: str) -> Steps:
+    """Return the steps of a field as the API server names it, such as ``spec.ports[0].port``."""
     return tuple(map(_parse_step, _STEP.finditer(path)))
 
 

@@ -84,6 +84,11 @@ def list_entries(quantities: Iterable[Quantity], *, has_versions: bool = False) 
         versions = quantity.versions if has_versions else ("",)
         for version in versions:
             changes += split_quantity(quantity, version)
+    return group_changes(changes)
+
+
+def group_changes(changes: Iterable[Change]) -> list[Entry]:
+    """Return the entries of some changes, in the order of their headings."""
     leaders: list[Change] = []
     consequences: dict[Hashable, list[Change]] = {}
     restatements: dict[Hashable, list[Change]] = {}

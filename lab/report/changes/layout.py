@@ -142,6 +142,7 @@ def _write_brief_entry(entry: Entry, layout: Layout) -> Iterator[Line]:
         yield Line(title, 1)
         yield Line(where, 2)
         yield from (Line(text, 2) for text in _describe_example(example))
+        yield from (Line(text, 2) for text in _count_other_reasons(entry, example))
         yield from (Line(text, 2) for text in _describe_consequences(entry, example))
     if entry.effect < Effect.DEFAULT and (evidence := layout.locate_evidence(example.quantity)):
         yield Line(f"Evidence: {evidence}", 2)
@@ -202,6 +203,13 @@ def _describe_example(example: Change) -> Iterator[str]:
         yield f"{label}: {example.words}"
     if sent := describe_sent(example):
         yield f"Sent: {sent}"
+
+
+def _count_other_reasons(entry: Entry, example: Change) -> Iterator[str]:
+    """An object can have several invalid values in one list. Its entry quotes only the first of them."""
+    reasons = {(change.member, change.words) for change in entry.changes}
+    if entry.effect is Effect.REJECTED and example.words and len(reasons) > len(entry.members):
+        yield f"{len(reasons)} such reasons in all; --verbose lists them."
 
 
 def _describe_consequences(entry: Entry, example: Change) -> Iterator[str]:

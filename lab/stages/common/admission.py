@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
@@ -17,7 +16,7 @@ from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
-from lab.kubernetes.responses import Response
+from lab.kubernetes.responses import WARNING_PREFIX, Response, list_reasons, list_warnings
 from lab.manifest.controllers import add_revision, build_claims
 from lab.manifest.owners import is_job, is_partial
 from lab.manifest.workloads import get_group, get_mapping
@@ -30,13 +29,9 @@ CompletedT = TypeVar("CompletedT", bound=Completed)
 
 ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
-WARNING_PREFIX = "Warning: "
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 NOT_SERVED = "the server could not find the requested resource"
-_SUBJECT = re.compile(
-    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+:\s)?'
-)
 
 
 class SubstitutionError(NodeError):
@@ -246,23 +241,9 @@ def format_rejection(text: str) -> str:
     return "; ".join(list_reasons(text))
 
 
-def list_reasons(text: str) -> list[str]:
-    """Return the reasons in kubectl's error output."""
-    lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
-    message = "\n".join(line for line in lines if line)
-    reasons = _SUBJECT.sub("", message)
-    # kubectl lists several reasons as bullets, each at the start of a line. One without a field keeps its colon.
-    return [reason.replace("\n", " ").removeprefix(": ") for reason in reasons.removeprefix("* ").split("\n* ")]
-
-
 def format_claim_rejection(template: str, text: str) -> str:
     """Return the reason in kubectl's error output about a claim of a StatefulSet."""
     return f"its claim {template}: {format_rejection(text)}"
-
-
-def list_warnings(text: str) -> list[str]:
-    """Return the API server's warnings in kubectl's error output."""
-    return [line.removeprefix(WARNING_PREFIX) for line in text.splitlines() if line.startswith(WARNING_PREFIX)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,6 +18,7 @@ from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response
+from lab.kubernetes.responses import list_warnings
 from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
@@ -273,7 +274,7 @@ class StageContext:
         file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
         response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text))
-        for warning in admission.list_warnings(response.stderr):
+        for warning in list_warnings(response.stderr):
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None
 

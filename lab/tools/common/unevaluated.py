@@ -46,6 +46,14 @@ class UnevaluatedReason(Enum):
         self.cause = cause
 
 
+ABOUT_PODS = (
+    UnevaluatedReason.DISABLED,
+    UnevaluatedReason.CUSTOM,
+    UnevaluatedReason.CODE,
+    UnevaluatedReason.SCOPE,
+    UnevaluatedReason.ADMISSION,
+)
+"""These concern only pods. The check of the objects names all other input that is left out."""
 _REMEDIES = {
     UnevaluatedReason.CHART: "see --details for the cause",
     UnevaluatedReason.KUSTOMIZE: "see --details for the cause",

@@ -56,9 +56,9 @@ def _mentions_version(path: str) -> bool:
     return "Capabilities" in text or "\nkubeVersion" in f"\n{text}"
 
 
-def format_version_flag(minors: Minors) -> str:
-    """Return helm's flag for a group of versions."""
-    return f"--kube-version=1.{minors[-1]}.0"
+def format_version_flag(minors: Minors, release: str | None = None) -> str:
+    """Return helm's flag for a group of versions, or for the exact release of the last one."""
+    return f"--kube-version={release or f'1.{minors[-1]}.0'}"
 
 
 def describe_failure(errors: Mapping[Minors, str], groups: int) -> str:

@@ -15,6 +15,7 @@ from lab.tools.common.fragments import has_sign_of_pods, is_documentation, is_te
 from lab.tools.kustomize.kustomizations import NAMES
 
 ANY_SUFFIX = ("",)
+ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
 _CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
 
@@ -30,7 +31,9 @@ class Listing:
     """The distinct files of some paths by their identity, and the directories that were not entered or not readable."""
 
     def __init__(self, paths: Sequence[str], exclusions: Exclusions) -> None:
-        self._exclusions = exclusions
+        self.paths = paths
+        self.exclusions = exclusions
+        self._streams: dict[str, str] = {}
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
         self.problems: list[Problem] = []
@@ -41,12 +44,25 @@ class Listing:
             else:
                 self._add(path, named=True)
 
+    @property
+    def name(self) -> str:
+        """The arguments, for a message."""
+        return ", ".join("<stdin>" if path == "-" else format_file_name(path) for path in self.paths)
+
+    def read(self, path: str) -> str:
+        """Return the text of a file, or raise UnreadableText. That of a pipe is kept for the next reader."""
+        if path != "-" and os.path.isfile(path):
+            return read_text(path)
+        if path not in self._streams:
+            self._streams[path] = read_text(path)
+        return self._streams[path]
+
     def _add_unentered(self, folder: str) -> None:
-        if not is_tool_directory(folder) and not self._exclusions.exclude(folder, is_directory=True):
+        if not is_tool_directory(folder) and not self.exclusions.exclude(folder, is_directory=True):
             self.unentered.append(folder)
 
     def _add(self, file: str, *, named: bool) -> None:
-        if self._exclusions.exclude(file):
+        if self.exclusions.exclude(file):
             return
         key = identify_file(file)
         first, was_named = self.files.get(key, (file, False))
@@ -56,7 +72,7 @@ class Listing:
         self.files[key] = ListedFile(kept, named or was_named)
 
     def _add_error(self, error: OSError) -> None:
-        if self._exclusions.exclude(error.filename, is_directory=True):
+        if self.exclusions.exclude(error.filename, is_directory=True):
             return
         file = format_file_name(error.filename)
         self.problems.append(Problem(file, None, f"cannot be read: {error.strerror}"))

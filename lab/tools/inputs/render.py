@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from itertools import chain
@@ -47,8 +47,6 @@ class Unit:
     """The rendered objects, by the file that they are attributed to."""
     by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
     """The output of a chart, by the name that helm gives to its template."""
-    documents: dict[helm.Minors, list[tuple[str, str]]] = field(default_factory=dict)
-    """The file and the text of each document of a chart, for each rendering. ``outputs`` merges similar renderings."""
     namespaces: set[str] = field(default_factory=set)
     """The namespaces in the output of a kustomization."""
 
@@ -73,8 +71,7 @@ class Rendering:
         known_charts: Charts,
         namespace: str | None,
         minors: helm.Minors,
-        *,
-        with_crds: bool = False,
+        releases: Mapping[int, str] | None = None,
     ) -> None:
         self._kustomizations = kustomizations
         self._known_charts = known_charts
@@ -82,9 +79,8 @@ class Rendering:
         files = [os.path.normpath(file) for file in files if file != "-"]
         selected = _select_charts(files, known_charts)
         flags = [f"--namespace={namespace}"] if namespace else []
-        if with_crds:
-            flags.append("--include-crds")
-        self.units = [_plan_chart(chart, flags, minors or helm.AFFECTED_MINORS, known_charts) for chart in selected]
+        minors = minors or helm.AFFECTED_MINORS
+        self.units = [_plan_chart(chart, flags, minors, releases or {}, known_charts) for chart in selected]
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
         included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
         overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
@@ -245,14 +241,16 @@ def _select_roots(files: Sequence[str], kustomizations: Kustomizations) -> list[
     return list(dict.fromkeys([*kustomizations.roots, *roots]))
 
 
-def _plan_chart(chart: str, flags: Sequence[str], minors: helm.Minors, known_charts: Charts) -> Unit:
+def _plan_chart(
+    chart: str, flags: Sequence[str], minors: helm.Minors, releases: Mapping[int, str], known_charts: Charts
+) -> Unit:
     command = ["helm", "template", os.path.abspath(chart), *flags]
     files = known_charts.open(chart).chart
     if may_fetch_schema(files):
         command.append("--skip-schema-validation")
     folders = [part.location.file for part, _ in files.walk() if part.is_linked]
     groups = max((helm.group_minors(folder, minors) for folder in (chart, *folders)), key=len)
-    commands = {group: [*command, helm.format_version_flag(group)] for group in groups}
+    commands = {group: [*command, helm.format_version_flag(group, releases.get(group[-1]))] for group in groups}
     return Unit(chart, is_chart=True, commands=commands)
 
 
@@ -324,9 +322,6 @@ def _render(units: Sequence[Unit], known_charts: Charts) -> None:
         unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
         for source, texts in unit.by_source.items():
             unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
-        for minors, output in outputs.items():
-            documents = helm.split_by_template(output)
-            unit.documents[minors] = [(_attribute(unit.root, source, known_charts), text) for source, text in documents]
         if errors:
             unit.error = helm.describe_failure(errors, len(by_minors))
         elif not unit.outputs:

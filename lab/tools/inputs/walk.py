@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.core.texts import UnreadableText, format_file_name
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
     SUFFIXES,
@@ -33,15 +33,13 @@ from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
 from lab.tools.helm import charts
 from lab.tools.helm.known_charts import Charts
 from lab.tools.inputs.fields import find_unknown_fields
-from lab.tools.inputs.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
+from lab.tools.inputs.listing import ANY_SUFFIX, ARCHIVES, Listing, is_manifest, is_text_file, may_create_pods
 from lab.tools.inputs.recorder import Recorder
 from lab.tools.inputs.scope import Placement, Scopes
 from lab.tools.kustomize.kustomizations import Kustomizations
 
 if TYPE_CHECKING:
     from lab.tools.inputs.render import Rendering, Unit
-
-_ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
 
 
 class Source(NamedTuple):
@@ -56,11 +54,8 @@ class Walker:
     """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context.
 
     With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for ``minors``,
-    by default those that the empty block affects.
+    by default those that the empty block affects, or for the exact ``releases`` of these minor versions.
     """
-
-    renders_crds = False
-    """Whether the output of helm includes the ``crds`` directory of a chart."""
 
     def __init__(
         self,
@@ -71,6 +66,7 @@ class Walker:
         *,
         render: bool = False,
         minors: tuple[int, ...] = (),
+        releases: Mapping[int, str] | None = None,
         exclusions: Exclusions | None = None,
         known_charts: Charts | None = None,
     ) -> None:
@@ -78,19 +74,17 @@ class Walker:
         self._can_exclude = subcommand != "try"
         self.omissions = Omissions(self.exclusions.paths)
         self.charts = known_charts or Charts()
-        self._listing = Listing(paths, self.exclusions)
-        self.problems = list(self._listing.problems)
+        self.listing = Listing(paths, self.exclusions)
+        self.problems = list(self.listing.problems)
         self._repositories = Repositories(paths)
         self._sources: list[tuple[Item, list[GitSource]]] = []
-        files = [listed.path for listed in self._listing.files.values()]
+        files = [listed.path for listed in self.listing.files.values()]
         self._kustomizations = Kustomizations(files)
         self.rendering: Rendering | None = None
         if render:
             from lab.tools.inputs import render as renderer
 
-            self.rendering = renderer.Rendering(
-                files, self._kustomizations, self.charts, namespace, minors, with_crds=self.renders_crds
-            )
+            self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors, releases)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.recorder = Recorder(
             subcommand,
@@ -107,10 +101,10 @@ class Walker:
     def open(self) -> Iterator[Source]:
         """Yield the text files and the rendered output, and record the rest."""
         yield from self._open_rendered()
-        for path, named in self._listing.files.values():
+        for path, named in self.listing.files.values():
             if not self._is_replaced(path, is_named=named):
                 yield from self._open_file(path, named=named)
-        for folder in self._listing.unentered:
+        for folder in self.listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_input(folder):
                 self.recorder.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
@@ -127,7 +121,7 @@ class Walker:
         """Yield the text of a file, or record why it has none."""
         file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
         is_expected = named or file.lower().endswith(SUFFIXES)
-        if not is_expected and file.lower().endswith(_ARCHIVES):
+        if not is_expected and file.lower().endswith(ARCHIVES):
             self.recorder.add_file(file, UnevaluatedReason.ARCHIVE)
             return
         if is_expected and not named and is_special_file(path):
@@ -136,7 +130,7 @@ class Walker:
         if not is_expected and not is_text_file(path):
             return
         try:
-            text = read_text(path)
+            text = self.listing.read(path)
         except UnreadableText as error:
             self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
             if not is_expected:
@@ -178,7 +172,7 @@ class Walker:
 
     def is_listed(self, file: str) -> bool:
         """Return whether a file is a part of the input."""
-        return identify_file(file) in self._listing.files
+        return identify_file(file) in self.listing.files
 
     def _skip_sources(self) -> None:
         """A GitRepository of Flux may come after the objects that refer to it."""
@@ -203,15 +197,11 @@ class Walker:
 
     def _has_unread_input(self, folder: str) -> bool:
         for file in find_files(folder, lambda error: None, ANY_SUFFIX):
-            if identify_file(file) in self._listing.files or self._is_replaced(file):
+            if identify_file(file) in self.listing.files or self._is_replaced(file):
                 continue
-            if self.may_matter(file) and not self.exclusions.exclude(file):
+            if may_create_pods(file) and not self.exclusions.exclude(file):
                 return True
         return False
-
-    def may_matter(self, file: str) -> bool:
-        """Return whether a file in a directory that is not entered could change the answer."""
-        return may_create_pods(file)
 
     def skip_text(self, text: str, file: str) -> bool:
         """Record text that is not parsed, if it may create pods. Return whether it is recorded as a template."""
@@ -231,7 +221,7 @@ class Walker:
         return False
 
     def _is_named(self, file: str) -> bool:
-        listed = self._listing.files.get(identify_file(file))
+        listed = self.listing.files.get(identify_file(file))
         return listed is not None and listed.named
 
     def skip_scalars(self, text: str, file: str) -> None:

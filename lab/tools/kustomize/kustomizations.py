@@ -71,9 +71,7 @@ class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
     def __init__(self, files: Iterable[str] = ()) -> None:
-        self.load = functools.cache(_load)
-        self.find_owner = functools.lru_cache(1)(self._find_owner)
-        self._make_absolute = functools.cache(os.path.abspath)
+        self._create_caches()
         self._parts: dict[str, dict[str, str]] = {}
         self._inclusions: dict[object, dict[Inclusion, None]] = defaultdict(dict)
         self._roots: dict[str, dict[str, None]] = defaultdict(dict)
@@ -96,6 +94,19 @@ class Kustomizations:
             if os.path.realpath(folder) not in self._roots:
                 self._add_root(folder)
 
+    def _create_caches(self) -> None:
+        self.load = functools.cache(_load)
+        self.find_owner = functools.lru_cache(1)(self._find_owner)
+        self._make_absolute = functools.cache(os.path.abspath)
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A cache cannot be sent to the process of a remote node."""
+        return {name: value for name, value in vars(self).items() if not hasattr(value, "cache_clear")}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._create_caches()
+
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
         """Return the kustomizations among some files, by directory."""
         loaded = {}
@@ -113,6 +124,10 @@ class Kustomizations:
             return [Inclusion(self._outputs[file])]
         inclusions = self._inclusions.get(identify_file(file)) if self._inclusions else None
         return list(inclusions) if inclusions else [Inclusion(file)]
+
+    def is_included(self, file: str) -> bool:
+        """Return whether a kustomization of the input lists a file among its resources."""
+        return identify_file(file) in self._inclusions
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a root that includes a file, was not built, and may add requests to an object in it."""

@@ -97,7 +97,7 @@ class References:
 
     def _add_remote(self, address: str) -> None:
         without_password = re.sub(r"(?<=://)[^/]*@", "", address.strip())
-        self.obstacles.append(f"--render does not fetch {without_password}")
+        self.obstacles.append(f"the lab does not fetch {without_password}")
 
     def _read_scalars(self, file: str) -> list[tuple[str, str]]:
         if not os.path.exists(file):

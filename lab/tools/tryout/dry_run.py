@@ -11,11 +11,12 @@ from lab.core.model import EXIT_OK, JSON, NodeError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
 from lab.kubernetes.kubectl import REJECTION
+from lab.kubernetes.responses import list_warnings
 from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
 from lab.manifest.workloads import ACCOUNT, NAMESPACED_KINDS, Object, Workload, get_mapping, get_namespace
-from lab.stages.common.admission import format_claim_rejection, format_rejection, list_warnings
+from lab.stages.common.admission import format_claim_rejection, format_rejection
 from lab.stages.common.quota_records import EXCEEDED
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error

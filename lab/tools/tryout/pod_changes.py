@@ -22,7 +22,7 @@ from lab.report.sides import build_attempt_side
 from lab.report.subjects import NODE, Subject
 from lab.results.reading import Reading
 from lab.stages.kernel import read_failures
-from lab.tools.tryout.objects.verdicts import ObjectChanges
+from lab.tools.check.comparing import Comparison
 from lab.tools.tryout.output.advice import Answer, describe_answer
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations
@@ -82,7 +82,7 @@ def describe_pod(workload: Workload, title: str) -> Subject:
 
 
 def compare_versions(
-    runs: Sequence[Measured], titles: Mapping[str, str], known: Sequence[ObjectChanges]
+    runs: Sequence[Measured], titles: Mapping[str, str], known: Sequence[Comparison]
 ) -> list[PodChanges]:
     """Compare each version with the next. What ``known`` already says about a workload is not repeated for its pod."""
     ordered = sorted(runs, key=lambda run: rank_version(run.reading.cell.version))
@@ -136,11 +136,15 @@ def _is_about_the_input(quantity: Quantity, pods: Mapping[str, Subject], is_watc
     return quantity.key[1] in pods and answer.request.source is not Source.WORKLOAD and not is_momentary
 
 
+def identify_place(subject: Subject) -> Hashable:
+    """Return what a measured pod has in common with its workload in the check."""
+    return subject.file, subject.line, subject.name.partition(" (")[0]
+
+
 def _identify(change: Change) -> Hashable:
-    """A pod and its workload are at the same place, but a field of the pod has a longer path in the workload."""
-    owner = change.owner
+    """A field of the pod has a longer path in the workload."""
     field = "" if change.effect in _ABOUT_THE_WHOLE else change.topic.rpartition(".")[2]
-    return owner.file, owner.line, owner.name.partition(" (")[0], change.effect, field
+    return identify_place(change.owner), change.effect, field
 
 
 def _is_repeated(quantity: Quantity, said: set[Hashable]) -> bool:

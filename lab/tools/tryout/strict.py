@@ -2,53 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 
 from lab.answers.documents import Source, read_answers
 from lab.answers.outcomes import State
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
-from lab.report.changes.entries import Entry
 from lab.stages.common.admission import read_admissions
-from lab.tools.tryout.objects.verdicts import ObjectChanges, Verdicts
+from lab.tools.check.verdict import Verdict
 from lab.tools.tryout.pod_changes import Measured, PodChanges
-
-_HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
 
 
 def list_failures(
-    verdicts: Verdicts,
-    objects: Sequence[ObjectChanges],
-    pods: Sequence[PodChanges],
-    runs: Sequence[Measured],
-    invalid_pods: int,
+    verdict: Verdict, pods: Sequence[PodChanges], runs: Sequence[Measured], invalid_pods: int
 ) -> list[str]:
     """Return a phrase for each reason, such as ``2 objects newly rejected``.
 
     ``invalid_pods`` were not sent to a node, because no version accepts them.
     """
-    entries = [entry for changes in objects for entry in changes.entries]
-    entries += [entry for changes in pods for entry in changes.entries]
-    failures = list(_count_harms(entries))
-    if len(verdicts.by_version) == 1:
-        failures = [text.replace("newly ", "") for text in failures]
-        # The pod of a rejected workload is rejected too.
-        if not failures and (rejected := invalid_pods + sum(map(_count_rejected, runs))):
-            failures.append(f"{count(rejected, 'pod')} rejected")
-    if unread := [part for part in verdicts.unjudged if part.is_failure]:
-        failures.append(f"{count(len(unread), 'part')} of the input not judged")
+    failures = verdict.list_failures(entry for changes in pods for entry in changes.entries)
+    effects = {entry.effect for comparison in verdict.comparisons for entry in comparison.entries}
+    # The pod of a rejected workload is rejected too.
+    if len(verdict.versions) == 1 and Effect.REJECTED not in effects:
+        if rejected := invalid_pods + sum(map(_count_rejected, runs)):
+            failures.insert(0, f"{count(rejected, 'pod')} rejected")
     return failures
-
-
-def _count_harms(entries: Sequence[Entry]) -> Iterator[str]:
-    for effect, words in _HARMS.items():
-        owners = _list_owners(entry for entry in entries if entry.effect is effect and entry.is_worse)
-        for noun in dict.fromkeys(noun for noun, _ in owners):
-            yield f"{count(sum(own == noun for own, _ in owners), noun)} {words}"
-
-
-def _list_owners(entries: Iterable[Entry]) -> list[tuple[str, str]]:
-    return list(dict.fromkeys((owner.noun, owner.key) for entry in entries for owner, _ in entry.members))
 
 
 def _count_rejected(run: Measured) -> int:

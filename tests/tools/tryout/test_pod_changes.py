@@ -15,8 +15,8 @@ from lab.results.store import Store
 from lab.rules.cgroups import WEIGHT
 from lab.rules.expected import PodTree
 from lab.stages import kernel
+from lab.tools.check.verdict import Verdict
 from lab.tools.tryout import pod_changes, renderings, strict
-from lab.tools.tryout.objects.verdicts import Verdicts
 from lab.tools.tryout.output import cgroups
 from lab.tools.tryout.output import pod_changes as output
 from lab.tools.tryout.output.measured import MeasuredPod, Result
@@ -52,8 +52,8 @@ def measure(version, *pods, edit=lambda statuses: None, failures=None):
 
 def compare(*runs):
     changes = compare_versions(runs, TITLES, ())
-    verdicts = Verdicts(by_version={run.reading.cell: {} for run in runs}, unjudged=())
-    return changes, strict.list_failures(verdicts, (), changes, runs, 0)
+    verdict = Verdict(versions=[run.reading.cell for run in runs], unanswered=(), results=(), comparisons=())
+    return changes, strict.list_failures(verdict, changes, runs, 0)
 
 
 def test_a_higher_class_is_listed_and_passes(capsys):

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from lab.core.formatting import count
+from lab.report.changes.effects import Effect
 from lab.report.changes.layout import Layout, lay_out, summarize
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.terminal.outline import show_lines
+from lab.tools.check.verdict import Verdict
 from lab.tools.tryout.pod_changes import PodChanges
 
 NOT_RUN = "The lab has not run the pods' own programs and probes: --real-images does that."
@@ -27,6 +29,16 @@ def show(comparisons: Sequence[PodChanges]) -> None:
             remarks.append(f"These raw files cannot be read: {', '.join(changes.unreadable)}.")
         remarks.append(NOT_WATCHED if changes.is_watch else NOT_RUN)
         show_lines(lay_out(changes.entries, Layout(is_brief=not console.is_verbose(), names_all=True), remarks))
+
+
+def show_classes(verdict: Verdict) -> None:
+    """Print the changes of class that only the API servers have found."""
+    for comparison in verdict.comparisons:
+        entries = [entry for entry in comparison.entries if entry.effect is Effect.CLASS]
+        if comparison.before and entries:
+            versions = f"{comparison.before.label} and {comparison.now.label}"
+            console.show(f"\nOn the API servers of {versions}, {summarize(entries)}.", "bold")
+            show_lines(lay_out(entries, Layout(is_brief=not console.is_verbose(), names_all=True)))
 
 
 def _write_heading(changes: PodChanges) -> str:

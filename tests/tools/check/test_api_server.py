@@ -1,4 +1,4 @@
-"""The objects of `lab try` on real API servers. Plain kubectl is the oracle."""
+"""Objects on real API servers. Plain kubectl is the oracle."""
 
 import base64
 import json
@@ -9,16 +9,24 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Cell
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Cell, CommandError
 from lab.kubernetes import api_server
+from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.releases import Releases
+from lab.kubernetes.replies import Reply
+from lab.kubernetes.responses import list_reasons, list_warnings
 from lab.nodes.host import Deadline, wait_until
-from lab.stages.common.admission import list_reasons, list_warnings
-from lab.tools.tryout.objects.preparing import build_request
-from lab.tools.tryout.objects.submitting import Submission, submit
+from lab.tools.check import installing
+from lab.tools.check.answers import Outcome
+from lab.tools.check.discovery import Discovery
+from lab.tools.check.planning import plan_questions
+from lab.tools.check.reading import Selection, read_input
+from lab.tools.check.submitting import submit
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.inputs.listing import Listing
 from tests.conftest import NEWEST, ROOT, require_version
 from tests.helpers.servers import serve
-from tests.tools.tryout.objects.samples import DEFINITION, GAUGES, write_object
+from tests.tools.check.samples import DEFINITION, GAUGES, write_object
 
 POD = {"containers": [{"name": "app", "image": "app"}]}
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": POD}
@@ -44,49 +52,89 @@ def kubectl(cache, artifacts):
         yield server.kubectl
 
 
-def judge(kubectl, *objects):
-    submissions = []
-    for number, obj in enumerate(objects):
-        submissions.append(Submission(str(number), build_request(obj), obj["metadata"].get("namespace", "default")))
-    return [json.loads(line) for line in submit(kubectl, submissions).splitlines()]
+@pytest.fixture
+def judge(kubectl, tmp_path):
+    """Return a function that returns the answer to each object."""
+
+    def run(*objects, client=kubectl):
+        (tmp_path / "objects.json").write_text("\n".join(map(json.dumps, objects)))
+        source = read_input(Selection(listing=Listing([str(tmp_path)], Exclusions())), lambda: "kubectl")
+        answers = submit(client, Discovery.read(kubectl), plan_questions(source).submissions)
+        return [answers[part.key] for part in source.parts]
+
+    return run
 
 
-@pytest.mark.parametrize("has_client", [True, False], ids=["own client", "through kubectl"])
-def test_acceptance_and_warnings_are_those_of_kubectl(kubectl, has_client):
-    records = judge(kubectl if has_client else replace(kubectl, api=None), *MIXED)
+def test_acceptance_and_warnings_are_those_of_kubectl(kubectl, judge):
+    answers = judge(*MIXED)
 
-    assert {record["result"] for record in records} == {"judged"}
-    rejected = [obj["metadata"]["name"] for obj, record in zip(MIXED, records, strict=True) if record["exit_status"]]
+    rejected = [obj["metadata"]["name"] for obj, answer in zip(MIXED, answers, strict=True) if answer.causes]
     assert rejected == ["large", "from-office", "typo", "removed", "older", "future"]
-    assert sum(bool(list_warnings(record["stderr"])) for record in records) == 2
-    for obj, record in zip(MIXED, records, strict=True):
+    assert sum(bool(answer.warnings) for answer in answers) == 2
+    # kubectl needs what the lab has created in namespaces of its own.
+    kubectl.apply(json.dumps(next(obj for obj in MIXED if obj["kind"] == "Namespace")))
+    kubectl.apply(write_object("Namespace", "plant"))
+    kubectl.apply(write_object("ServiceAccount", "tester"))
+    for obj, answer in zip(MIXED, answers, strict=True):
         oracle = kubectl.call(
             "apply", "--server-side", "--dry-run=server", "-f", "-", stdin=json.dumps(obj), check=False
         )
-        assert (oracle.exit_status, list_warnings(oracle.stderr)) == (
-            record["exit_status"],
-            list_warnings(record["stderr"]),
-        )
+        assert (bool(oracle.exit_status), tuple(list_warnings(oracle.stderr))) == (bool(answer.causes), answer.warnings)
 
 
-def test_a_custom_resource_without_its_definition_is_not_judged(kubectl):
+def test_the_route_through_kubectl_gives_the_same_causes(kubectl, judge):
+    own, through_kubectl = (judge(*MIXED, client=client) for client in (kubectl, replace(kubectl, api=None)))
+    assert [(answer.causes, answer.warnings) for answer in through_kubectl] == [
+        (answer.causes, answer.warnings) for answer in own
+    ]
+
+
+def test_what_is_listed_before_it_is_served_is_awaited(kubectl, judge, monkeypatch):
+    """On a busy machine, a new API version answers with 404 for a moment."""
+    late = {"/apis/policy/v1": 2, "late.example": 2}
+    raw = Kubectl.raw
+    send = Kubectl.submit
+
+    def is_late(path):
+        name = next((name for name in late if name in path and "customresource" not in path), "")
+        if late.get(name):
+            late[name] -= 1
+            return True
+        return False
+
+    def get_late(self, path):
+        if is_late(path):
+            raise CommandError("404 404 page not found")
+        return raw(self, path)
+
+    monkeypatch.setattr(Kubectl, "raw", get_late)
+    monkeypatch.setattr(
+        Kubectl, "submit", lambda self, path, obj: Reply(status=404) if is_late(path) else send(self, path, obj)
+    )
+    small, _, definition = yaml.safe_load_all(GAUGES.replace("example.com", "late.example"))
+    assert [answer.status for answer in judge(small, definition)] == [201, 201]
+    assert set(late.values()) == {0}
+
+
+def test_a_custom_resource_without_its_definition_is_not_judged(judge):
     monitor = yaml.safe_load(write_object("ServiceMonitor", "web", "monitoring.coreos.com/v1"))
     route = yaml.safe_load(write_object("HTTPRoute", "web", "gateway.networking.k8s.io/v1"))
-    assert [record["result"] for record in judge(kubectl, monitor, route)] == ["undefined"] * 2
+    assert [answer.outcome for answer in judge(monitor, route)] == [Outcome.UNDEFINED] * 2
 
 
-def test_an_object_of_a_namespace_that_cannot_exist_gets_no_verdict(kubectl):
-    settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "${NAMESPACE}"}}
-    assert [record["result"] for record in judge(kubectl, settings)] == ["failed"]
+def test_a_namespace_that_cannot_exist_is_a_cause(judge):
+    [answer] = judge({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "${NAMESPACE}"}})
+    assert [cause.field for cause in answer.causes] == ["metadata.namespace"]
 
 
-def test_a_lasting_error_of_an_admission_plugin_is_a_rejection(kubectl):
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": POD | {"runtimeClassName": ""}}
-    (record,) = judge(kubectl, pod)
-    assert (record["result"], record["status"], record["exit_status"]) == ("judged", 500, 1)
+def test_a_lasting_error_of_an_admission_plugin_is_a_rejection(judge):
+    [answer] = judge(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": POD | {"runtimeClassName": ""}}
+    )
+    assert (answer.outcome, answer.status, len(answer.causes)) == (Outcome.NOT_VALIDATED, 500, 1)
 
 
-def test_no_address_of_the_input_is_called(kubectl):
+def test_no_address_of_the_input_is_called(kubectl, judge):
     with serve(BaseHTTPRequestHandler) as webhook:
         client = {"url": webhook.url}
         definition = yaml.safe_load(DEFINITION.replace("example.com", "example.org"))
@@ -106,14 +154,14 @@ def test_no_address_of_the_input_is_called(kubectl):
             write_object("ValidatingWebhookConfiguration", "all", "admissionregistration.k8s.io/v1")
         )
         gauge = yaml.safe_load(write_object("Gauge", "converted", "example.org/v2"))
-        records = judge(kubectl, definition, configuration | {"webhooks": [hook]}, gauge)
+        answers = judge(definition, configuration | {"webhooks": [hook]}, gauge)
 
-    assert [record["status"] for record in records] == [201] * 3
+    assert [answer.status for answer in answers] == [201] * 3
     assert webhook.connections == 0
     assert kubectl.get("validatingwebhookconfigurations")["items"] == []
 
 
-def test_an_export_of_another_cluster_is_accepted(kubectl):
+def test_an_export_of_another_cluster_is_accepted(kubectl, judge):
     job = {"apiVersion": "batch/v1", "kind": "Job", "spec": {"template": {"spec": POD | {"restartPolicy": "Never"}}}}
     service = {"apiVersion": "v1", "kind": "Service", "spec": {"type": "NodePort", "ports": [{"port": 80}]}}
     kubectl.apply(write_object("Namespace", "live"))
@@ -130,10 +178,10 @@ def test_an_export_of_another_cluster_is_accepted(kubectl):
         obj["metadata"]["namespace"] = "copy"
     malformed = service | {"spec": {"clusterIP": "172.020.3.4", "ports": [{"port": 80}]}}
 
-    first, second, third = judge(kubectl, job, service, malformed)
-    assert [record["status"] for record in (first, second, third)] == [201, 201, 422]
-    assert "clusterIP" not in second["stdout"]
-    assert "nodePort" not in second["stdout"]
+    first, second, third = judge(job, service, malformed)
+    assert [answer.status for answer in (first, second, third)] == [201, 201, 422]
+    assert "clusterIP" not in str(second.stored)
+    assert "nodePort" not in str(second.stored)
 
 
 def test_a_refusal_by_a_policy_is_a_verdict_with_both_clients(kubectl):
@@ -156,6 +204,20 @@ def test_a_refusal_by_a_policy_is_a_verdict_with_both_clients(kubectl):
     own, through_kubectl = (list_reasons(post(client).stderr) for client in (kubectl, replace(kubectl, api=None)))
     assert own == through_kubectl
     assert own[0].startswith("ValidatingAdmissionPolicy 'none'")
+
+
+def test_all_that_was_created_can_be_removed(kubectl, judge):
+    judge(*MIXED)
+    installing.remove_all(kubectl)
+
+    def probe():
+        left = kubectl.get("customresourcedefinitions,priorityclasses")["items"]
+        names = [item["metadata"]["name"] for item in left]
+        return all(name.startswith("system-") for name in names), str(names)
+
+    wait_until("the deletion", probe, Deadline.after(120))
+    namespaces = [item for item in kubectl.get("namespaces")["items"] if item["metadata"]["name"].startswith("lab-")]
+    assert {item["status"]["phase"] for item in namespaces} == {"Terminating"}
 
 
 def test_the_gate_fails_for_a_folder_without_pods_and_keeps_secrets(cache, artifacts, tmp_path, monkeypatch, capfd):

@@ -1,4 +1,4 @@
-"""What the lab sends for an object, and what it creates first so that the object is judged as if it were installed."""
+"""What the lab sends for an object, and what it assumes that the cluster has."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.manifest.numbers import convert_numerals
-from lab.manifest.workloads import get_group, get_mapping, list_mappings
+from lab.manifest.workloads import Object, get_group, get_mapping
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _STORED_METADATA = (
@@ -20,7 +20,7 @@ _JOB_UID_LABELS = ("controller-uid", "batch.kubernetes.io/controller-uid")
 _ASSIGNED = ("clusterIP", "clusterIPs", "healthCheckNodePort")
 
 
-def build_request(written: JSON) -> JSON:
+def build_request(written: Object) -> JSON:
     """Return the object as kubectl sends it, without what only describes another cluster.
 
     That is what its API server has added to an export, and the addresses of a Service, which must lie in the ranges of
@@ -43,7 +43,7 @@ def _get_part(obj: JSON, key: str) -> JSON:
     return part if isinstance(part, dict) else {}
 
 
-def _is_core(obj: JSON, kind: str) -> bool:
+def _is_core(obj: Object, kind: str) -> bool:
     return obj.get("kind") == kind and not get_group(obj)
 
 
@@ -99,32 +99,14 @@ def remove_assigned(stored: JSON) -> JSON:
     return stored
 
 
-def is_definition(obj: JSON) -> bool:
-    """Return whether an object is a CustomResourceDefinition."""
-    return obj["kind"] == "CustomResourceDefinition" and get_group(obj) == "apiextensions.k8s.io"
+def remove_namespace(obj: JSON) -> None:
+    """Remove the namespace of an object. The path of a request then decides it."""
+    metadata = _get_part(obj, "metadata")
+    if isinstance(metadata.get("namespace"), str):
+        del metadata["namespace"]
 
 
-def get_defined_kind(definition: JSON) -> tuple[str, str]:
-    """Return the group and the kind of its custom resources."""
-    spec = get_mapping(definition, "spec")
-    return str(spec.get("group")), str(get_mapping(spec, "names").get("kind"))
-
-
-def is_prerequisite(obj: JSON) -> bool:
-    """Return whether the API server looks up objects of this kind to admit others. None of them calls an address."""
-    kinds = [("", "Namespace"), ("scheduling.k8s.io", "PriorityClass"), ("node.k8s.io", "RuntimeClass")]
-    return (get_group(obj), obj["kind"]) in kinds or is_definition(obj)
-
-
-def disarm(prerequisite: JSON) -> JSON:
-    """Return what to create for a prerequisite. A definition loses its conversion webhook."""
-    if not is_definition(prerequisite):
-        return prerequisite
-    spec = {key: value for key, value in get_mapping(prerequisite, "spec").items() if key != "conversion"}
-    return {**prerequisite, "spec": spec}
-
-
-def list_stand_ins(obj: JSON) -> Iterator[JSON]:
+def list_stand_ins(obj: Object) -> Iterator[JSON]:
     """Yield what admission requires for a Pod. The user's cluster has it, even if the input does not."""
     if not _is_core(obj, "Pod"):
         return
@@ -144,9 +126,3 @@ def list_stand_ins(obj: JSON) -> Iterator[JSON]:
 def build_object(api_version: str, kind: str, name: Any, **fields: Any) -> JSON:
     """Return an object with a name and these fields."""
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def list_served_versions(definition: JSON) -> list[str]:
-    """Return the API versions of a stored definition's custom resources."""
-    spec = get_mapping(definition, "spec")
-    return [f"{spec['group']}/{version['name']}" for version in list_mappings(spec, "versions") if version["served"]]

@@ -1,0 +1,84 @@
+"""What one API server has answered about one object, and the line of JSON that stores it."""
+
+from __future__ import annotations
+
+import enum
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+
+from lab.core.model import JSON
+from lab.kubernetes.replies import Cause
+from lab.kubernetes.responses import WARNING_PREFIX
+from lab.manifest.workloads import get_mapping
+
+
+class Outcome(enum.StrEnum):
+    """How far an object has come."""
+
+    JUDGED = "judged"
+    """The server has validated it. It is rejected if it has causes."""
+    NOT_VALIDATED = "not validated"
+    """The server does not serve its kind in this version, or cannot decode it."""
+    UNDEFINED = "undefined"
+    """Neither Kubernetes nor a definition in the input has its kind."""
+    AMBIGUOUS = "ambiguous"
+    """Several definitions that differ are equally near."""
+    DEFINITION_REFUSED = "definition refused"
+    FAILED = "failed"
+    """The request ended without a verdict."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """``causes`` are why kubectl would fail. With only unknown fields among them, the object is still ``stored``."""
+
+    outcome: Outcome = Outcome.JUDGED
+    status: int | None = None
+    causes: tuple[Cause, ...] = ()
+    warnings: tuple[str, ...] = ()
+    stored: JSON = field(default_factory=dict, repr=False)
+    """Empty for a Secret, and for an object that exists in every cluster."""
+    is_namespaced: bool = True
+
+    @property
+    def qos(self) -> str | None:
+        """The QoS class, if it is an admitted pod."""
+        qos = get_mapping(self.stored, "status").get("qosClass")
+        return str(qos) if qos and self.stored.get("kind") == "Pod" else None
+
+
+def format_answers(answers: Mapping[str, Answer]) -> str:
+    """Return a line for each answer. It has the keys of the dry-run stage, and more."""
+    lines = []
+    for key, answer in answers.items():
+        messages = [f"{WARNING_PREFIX}{text}" for text in answer.warnings]
+        messages += [f"* {cause.text}" for cause in answer.causes]
+        record = {
+            "pod": key,
+            "result": answer.outcome,
+            "status": answer.status,
+            "exit_status": 1 if answer.causes else 0,
+            "stdout": json.dumps(answer.stored) if answer.stored else "",
+            "stderr": "".join(f"{message}\n" for message in messages),
+            "causes": list(map(asdict, answer.causes)),
+            "warnings": answer.warnings,
+            "namespaced": answer.is_namespaced,
+        }
+        lines.append(json.dumps(record) + "\n")
+    return "".join(lines)
+
+
+def parse_answers(text: str) -> dict[str, Answer]:
+    """Return the answers that :func:`format_answers` has written, by their keys."""
+    answers = {}
+    for record in map(json.loads, text.splitlines()):
+        answers[record["pod"]] = Answer(
+            outcome=Outcome(record["result"]),
+            status=record["status"],
+            causes=tuple(Cause(**cause) for cause in record.get("causes", ())),
+            warnings=tuple(record.get("warnings", ())),
+            stored=json.loads(record["stdout"] or "{}"),
+            is_namespaced=record.get("namespaced", True),
+        )
+    return answers

@@ -1,0 +1,163 @@
+"""Find the charts of an input, and the values with which each of them is rendered."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.model import UsageError
+from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.manifest.read import identify_file
+from lab.manifest.workloads import Object
+from lab.tools.check.objects import has_object
+from lab.tools.check.parts import Gap, Part, Role, describe_gap
+from lab.tools.common.fragments import is_chart_test
+from lab.tools.helm.chart import Chart, parse_mapping
+from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
+from lab.tools.helm.known_charts import Charts
+from lab.tools.helm.values_files import ValuesFile
+from lab.tools.inputs.listing import ListedFile, Listing
+
+_RENDERED_FOLDERS = ("templates/", "charts/")
+_NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/", "files/")
+_TRIAL_FOLDERS = ("ci/", "example", "test")
+"""The values in these directories of a chart only try it out."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Variant:
+    """The values of one rendering. Without files, they are the defaults."""
+
+    files: tuple[ValuesFile, ...] = ()
+    role: Role = Role.DEPLOYED
+
+    @property
+    def name(self) -> str:
+        """How an entry names them."""
+        return ", ".join(file.name for file in self.files)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChartInput:
+    """A chart, and its renderings."""
+
+    folder: str
+    chart: Chart
+    variants: Sequence[Variant]
+
+
+@dataclass
+class FoundCharts:
+    """The charts of an input, and the files that belong to them."""
+
+    inputs: list[ChartInput] = field(default_factory=list)
+    gaps: list[Part] = field(default_factory=list)
+    files: set[object] = field(default_factory=set)
+
+    def covers(self, listed: ListedFile) -> bool:
+        """Return whether the rendering of a chart stands for a file."""
+        return identify_file(listed.path) in self.files
+
+    def list_unrendered(self) -> list[Part]:
+        """Return a part for each chart, for a command that does not render."""
+        return [describe_gap(Gap.NOT_RENDERED, "Helm chart", entry.folder) for entry in self.inputs]
+
+
+def find_charts(listing: Listing, values: Sequence[ValuesFile]) -> FoundCharts:
+    """Return the charts of which the input has a part. With ``values``, each is rendered with those alone."""
+    known = Charts()
+    found = FoundCharts()
+    folders: dict[str, str] = {}
+    for key, listed in listing.files.items():
+        folder = known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
+        if folder is None or not _is_rendered(listed, folder, known):
+            continue
+        found.files.add(key)
+        is_library = known.list_helm_flags(folder) is None
+        if not is_library and not listing.exclusions.exclude(os.path.join(folder, CHART_FILE)):
+            folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
+    _require_values(values, has_chart=bool(folders))
+    opened = {folder: known.open(folder).chart for folder in folders.values()}
+    linked = {os.path.realpath(part.location.file) for chart in opened.values() for part in _list_linked(chart)}
+    for folder, chart in opened.items():
+        role = Role.BASE if os.path.realpath(folder) in linked else Role.DEPLOYED
+        variants = [Variant(files=tuple(values), role=role)]
+        if not values:
+            variants += _list_variants(folder, chart, listing, found)
+        found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
+        found.inputs.append(ChartInput(folder=folder, chart=chart, variants=variants))
+    return found
+
+
+def _list_linked(chart: Chart) -> list[Chart]:
+    return [part for part, _ in chart.walk() if part.is_linked]
+
+
+def _require_values(values: Sequence[ValuesFile], *, has_chart: bool) -> None:
+    if values and not has_chart:
+        raise UsageError("-f has the values of a chart, but the input has no chart; pass a manifest without -f")
+    for file in values:
+        if not os.path.exists(file.path):
+            raise UsageError(f"-f {format_file_name(file.name)}: there is no such file")
+
+
+def _is_rendered(listed: ListedFile, folder: str, known: Charts) -> bool:
+    """Return whether helm reads a file. A manifest beside the templates, as in ``crds``, is judged as it is written."""
+    name = name_in_chart(listed.path, folder)
+    if name in DEFAULT_FILES or name.startswith(_RENDERED_FOLDERS):
+        return True
+    if name.startswith("crds/"):
+        return False
+    if listed.named:
+        text = _read(listed.path)
+        return (is_values_file(listed.path) and not has_object(text)) or (
+            "{{" in text and known.is_part(listed.path, folder)
+        )
+    return known.open(folder).chart.may_read(name)
+
+
+def _read(path: str) -> str:
+    with suppress(UnreadableText):
+        return read_text(path) if os.path.isfile(path) else ""
+    return ""
+
+
+def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundCharts) -> Iterator[Variant]:
+    for path in _list_candidates(folder):
+        text = _read(path)
+        if has_object(text) or listing.exclusions.exclude(path):
+            continue
+        content = parse_mapping(text)
+        if not _has_values(path, content, folder, chart):
+            continue
+        name = format_file_name(path)
+        if "sops" in content:
+            found.files.add(identify_file(path))
+            found.gaps.append(describe_gap(Gap.ENCRYPTED, "values file", name))
+            continue
+        role = Role.BASE if name_in_chart(path, folder).startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
+        yield Variant(files=(ValuesFile(name, path),), role=role)
+
+
+def _list_candidates(folder: str) -> list[str]:
+    """Return the YAML files in a chart that helm does not read, and those around it if it has no sibling."""
+    paths = []
+    for directory, folders, names in os.walk(folder):
+        own = [name for name in folders if not name.startswith(".") and not Path(directory, name, CHART_FILE).exists()]
+        folders[:] = sorted(own)
+        paths += [os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")]
+    paths = [path for path in paths if not name_in_chart(path, folder).startswith(_NO_VALUES_FOLDERS)]
+    paths = [path for path in paths if name_in_chart(path, folder) not in DEFAULT_FILES]
+    parent = Path(folder, os.pardir)
+    if len(list(parent.glob(f"*/{CHART_FILE}"))) == 1 and not (parent / CHART_FILE).exists():
+        paths += map(str, sorted(parent.glob("*values*")))
+    return [os.path.normpath(path) for path in paths if path.endswith((".yaml", ".yml"))]
+
+
+def _has_values(path: str, content: Object, folder: str, chart: Chart) -> bool:
+    if is_chart_test(content) or chart.may_read(name_in_chart(path, folder)):
+        return False
+    return is_values_file(path) or not content.keys().isdisjoint(chart.values)

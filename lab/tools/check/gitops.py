@@ -1,0 +1,43 @@
+"""Name what Argo CD, Flux or k3s would deploy beyond the objects of the input. The lab imitates none of them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+from lab.manifest.workloads import get_mapping
+from lab.tools.check.parts import Gap, Part
+from lab.tools.gitops.repositories import Repositories, is_customized
+
+_RELEASES = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("helm.cattle.io", "HelmChart"))
+_APPLICATIONS = (("argoproj.io", "Application"), ("argoproj.io", "ApplicationSet"))
+_FLUX_KUSTOMIZATION = ("kustomize.toolkit.fluxcd.io", "Kustomization")
+
+
+def list_gaps(parts: Sequence[Part], paths: Sequence[str]) -> Iterator[Part]:
+    """Yield a part for each Helm release, and for each source that is not a directory of the input as it is written."""
+    objects = [part for part in parts if part.is_object and part.gap is None]
+    repositories = Repositories(paths)
+    for part in objects:
+        if part.value["kind"] == "GitRepository":
+            repositories.add(part.value)
+    for part in objects:
+        is_application = part.group_kind in _APPLICATIONS
+        if part.group_kind in _RELEASES or (is_application and _names_chart(get_mapping(part.value, "spec"))):
+            yield replace(part.derive("Helm release"), gap=Gap.RELEASE)
+        elif (is_application or part.group_kind == _FLUX_KUSTOMIZATION) and not _is_covered(part, repositories):
+            yield replace(part.derive("source"), gap=Gap.GIT_SOURCE)
+
+
+def _names_chart(node: Any) -> bool:
+    if isinstance(node, dict):
+        return ("repoURL" in node and "chart" in node) or any(map(_names_chart, node.values()))
+    return isinstance(node, list) and any(map(_names_chart, node))
+
+
+def _is_covered(part: Part, repositories: Repositories) -> bool:
+    for source in repositories.add_sources(part.value, part.file):
+        if not repositories.is_in_input(source, part.file) or is_customized(source, part.file):
+            return False
+    return True

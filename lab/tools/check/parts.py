@@ -1,0 +1,172 @@
+"""The parts of an input: its objects, their pods, and what may have objects but shows none."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass, field, replace
+
+from lab.core.model import JSON
+from lab.manifest.read import Item, KeyPath
+from lab.manifest.workloads import Object, get_group, get_mapping
+from lab.report.subjects import Subject
+
+
+class Gap(enum.Enum):
+    """Why no API server has judged a part."""
+
+    UNREADABLE = enum.auto()
+    TEMPLATE = enum.auto()
+    NO_HEADER = enum.auto()
+    BUILD_FAILED = enum.auto()
+    CHART_FAILED = enum.auto()
+    NOT_RENDERED = enum.auto()
+    """`lab try` renders only with ``--render``."""
+    NOT_VALIDATED = enum.auto()
+    """No version serves its API version, or can decode it."""
+    NO_VERDICT = enum.auto()
+
+    NO_DEFINITION = enum.auto()
+    DEFINITION_REFUSED = enum.auto()
+    DEFINITION_CONFLICT = enum.auto()
+    OTHER_NAMESPACE = enum.auto()
+    ENCRYPTED = enum.auto()
+    PATCH = enum.auto()
+    INCOMPLETE_BASE = enum.auto()
+    COMPONENT = enum.auto()
+    EMPTY = enum.auto()
+    VALUES_FAILED = enum.auto()
+    VALUES_UNUSED = enum.auto()
+    RELEASE = enum.auto()
+    GIT_SOURCE = enum.auto()
+    OTHER_FORMAT = enum.auto()
+    NOT_ENTERED = enum.auto()
+    TOOL_SETTINGS = enum.auto()
+
+    @property
+    def fails(self) -> bool:
+        """Whether it may hide a rejection of something that is deployed as it is written."""
+        return self in _FAILING
+
+
+_FAILING = frozenset(
+    {
+        Gap.UNREADABLE, Gap.TEMPLATE, Gap.NO_HEADER, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.NOT_RENDERED,
+        Gap.NOT_VALIDATED, Gap.NO_VERDICT,
+    }
+)  # fmt: skip
+
+
+class Role(enum.Enum):
+    """How certain it is that somebody deploys an object as it is."""
+
+    DEPLOYED = enum.auto()
+    BASE = enum.auto()
+    """Something else builds on it, so it need not be complete. It can still be deployed alone."""
+    MAYBE_PATCH = enum.auto()
+    """Its name or its place suggests a patch. It is one if the API servers find it incomplete."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Unit:
+    """What is deployed together: a file, a kustomization, or a chart with some values.
+
+    Two units that have one of their ``workload_sources`` in common are alternatives, as the overlays of one base are.
+    """
+
+    name: str
+    folder: str
+    is_rendered: bool = False
+    is_chart: bool = False
+    workload_sources: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """An object, the pod of one, or a file, chart or kustomization with a ``gap``.
+
+    ``key`` is the same in the renderings of a chart for all versions.
+    """
+
+    key: str
+    noun: str
+    file: str
+    line: int | None = None
+    title: str = ""
+    """The kind and the name of an object."""
+    values: str = ""
+    """The values file with which its chart was rendered, unless it was rendered with the defaults."""
+    excludable: str = ""
+    """The path that ``--exclude`` must match to leave it out."""
+    gap: Gap | None = None
+    detail: str = ""
+    """What the reader, helm or Kustomize has said."""
+    item: Item | None = field(default=None, repr=False)
+    """The object. A part with a gap may have none."""
+    unit: Unit | None = None
+    namespace: str | None = None
+    """None if neither the input nor ``-n`` names one."""
+    role: Role = Role.DEPLOYED
+    owner: str = ""
+    """For a pod, the key of its workload."""
+    template: KeyPath = ()
+    """For a pod, the path to its template in that workload."""
+    original: str = ""
+    """The key of the same object in an earlier rendering of its chart, with other values."""
+
+    @property
+    def value(self) -> Object:
+        """The content of the object."""
+        return self.item.value if self.item else {}
+
+    @property
+    def group_kind(self) -> tuple[str, str]:
+        """Such as ``("apps", "Deployment")``."""
+        return get_group(self.value), str(self.value.get("kind"))
+
+    @property
+    def is_object(self) -> bool:
+        """Whether it counts among the objects of the input."""
+        return self.noun == "object"
+
+    @property
+    def subject(self) -> Subject:
+        """How a list of changes names it. That of a Secret has no manifest, so that nothing of it is quoted."""
+        if not self.title:
+            return Subject(name=self.file, noun=self.noun, key=self.key)
+        name = f"{self.title} with {self.values}" if self.values else self.title
+        manifest: JSON | None = None if is_secret(self.value) else dict(self.value)
+        return Subject(
+            name=name,
+            noun=self.noun,
+            file=self.file,
+            line=self.line,
+            manifest=manifest,
+            locate=self._locate,
+            key=self.key,
+        )
+
+    def derive(self, noun: str) -> Part:
+        """Return the part for something that this object leads to, such as its pod."""
+        original = f"{self.original}: {noun}" if self.original else ""
+        return replace(self, key=f"{self.key}: {noun}", noun=noun, original=original)
+
+    def _locate(self, keys: KeyPath) -> int | None:
+        return self.item.line((*self.template, *keys)) if self.item else None
+
+
+def describe_gap(gap: Gap, noun: str, file: str, detail: str = "", *, excludable: str | None = None) -> Part:
+    """Return the part for a file or directory that shows no object."""
+    path = file if excludable is None else excludable
+    return Part(key=f"{file}: {gap.name}", noun=noun, file=file, gap=gap, detail=detail, excludable=path)
+
+
+def is_secret(obj: Object) -> bool:
+    """Return whether an object is meant as a Secret, even with a mistyped header."""
+    return str(obj.get("kind")).casefold() == "secret"
+
+
+def get_name(obj: Object) -> str:
+    """Return the name of an object, or the prefix of a generated one. A wrong indentation can put anything there."""
+    metadata = get_mapping(obj, "metadata")
+    name = metadata.get("name") or metadata.get("generateName")
+    return str(name) if isinstance(name, str | int) else ""

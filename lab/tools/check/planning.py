@@ -1,0 +1,57 @@
+"""Decide what one API server is asked."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lab.manifest.workloads import Object
+from lab.tools.check import gitops
+from lab.tools.check.definitions import Definition, Definitions
+from lab.tools.check.parts import Gap, Part
+from lab.tools.check.pods import derive_pods
+from lab.tools.check.reading import Input
+from lab.tools.check.rendering import Rendering
+from lab.tools.check.scopes import Scope, ScopeIndex
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Submission:
+    """An object or a pod to send, with what must exist first."""
+
+    key: str
+    obj: Object
+    namespace: str | None = None
+    scope: Scope
+    definition: Definition | Gap = Gap.NO_DEFINITION
+    """The one that serves its kind if Kubernetes does not, or why there is none."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Questions:
+    """All parts as one version sees them, and the submissions among them."""
+
+    parts: Sequence[Part]
+    renderings: Sequence[Rendering]
+    submissions: Sequence[Submission]
+    definitions: Definitions
+
+
+def plan_questions(source: Input, renderings: Sequence[Rendering] = ()) -> Questions:
+    """Return the questions about an input whose charts have these renderings."""
+    objects = [*source.parts, *(part for rendering in renderings for part in rendering.parts)]
+    parts = [*objects, *derive_pods(objects), *gitops.list_gaps(objects, source.selection.listing.paths)]
+    scopes = ScopeIndex(source, objects)
+    definitions = Definitions([*objects, *source.repeated])
+    submissions = []
+    for part in parts:
+        if part.gap is None:
+            submission = Submission(
+                key=part.key,
+                obj=part.value,
+                namespace=part.namespace,
+                scope=scopes.find(part),
+                definition=definitions.choose(part),
+            )
+            submissions.append(submission)
+    return Questions(parts=parts, renderings=renderings, submissions=submissions, definitions=definitions)

@@ -1,0 +1,232 @@
+"""Walk the input. Every file becomes parts, belongs to a chart or a kustomization, or has no sign of an object."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from lab.core.model import UsageError
+from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.manifest.read import MANIFEST_SUFFIXES, Item, find_files, identify_file, is_special_file, read
+from lab.tools.check import builds, charts
+from lab.tools.check.objects import Origin, has_object, list_parts, mentions_object
+from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap
+from lab.tools.common import fragments
+from lab.tools.helm.charts import is_values_file
+from lab.tools.helm.values_files import ValuesFile
+from lab.tools.inputs.listing import ARCHIVES, ListedFile, Listing, is_manifest, is_text_file
+from lab.tools.kustomize.kustomizations import NAMES, Kustomizations, find_file_name
+
+_STDIN = "<stdin>"
+_TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
+_LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
+_VAULT = "$ANSIBLE_VAULT;"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """What the user has asked to check."""
+
+    listing: Listing
+    namespace: str | None = None
+    values: Sequence[ValuesFile] = ()
+    renders: bool = True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Input:
+    """The parts that are the same for every version, and the charts, which are rendered for each."""
+
+    selection: Selection
+    parts: Sequence[Part]
+    repeated: Sequence[Part]
+    """See :class:`lab.tools.check.builds.Builds`."""
+    charts: Sequence[charts.ChartInput]
+    kustomizations: Kustomizations
+
+    @property
+    def has_objects(self) -> bool:
+        """Whether there may be anything to send to a server."""
+        return bool(self.charts) or any(part.gap is None for part in self.parts)
+
+
+def require_paths(paths: Sequence[str]) -> None:
+    """Raise UsageError for an argument that does not exist."""
+    for path in paths:
+        if path != "-" and not os.path.lexists(path):
+            raise UsageError(f"{format_file_name(path)}: there is no such file or directory")
+
+
+def read_input(selection: Selection, find_kubectl: Callable[[], str]) -> Input:
+    """Read the files, and build the kustomizations."""
+    listing = selection.listing
+    found_charts = charts.find_charts(listing, selection.values)
+    files = [listed for listed in listing.files.values() if not found_charts.covers(listed)]
+    kustomizations = Kustomizations(listed.path for listed in files)
+    folders = _list_kustomizations(files, kustomizations, listing)
+    built = builds.Builds()
+    unrendered = []
+    if not selection.renders:
+        unrendered = [*_list_unbuilt(folders, kustomizations), *found_charts.list_unrendered()]
+    elif folders:
+        built = builds.build_all(folders, kustomizations, listing, find_kubectl(), selection.namespace)
+        kustomizations.replace_roots(built.built_roots, {})
+    reader = _FileReader(selection, kustomizations, built, folders, has_charts=bool(found_charts.inputs))
+    parts = [part for listed in files for part in reader.read(listed)]
+    parts += [*built.parts, *unrendered, *found_charts.gaps, *_list_unentered(listing)]
+    parts += [describe_gap(Gap.UNREADABLE, "folder", entry.file, entry.text) for entry in listing.problems]
+    return Input(
+        selection=selection,
+        parts=parts,
+        repeated=built.repeated,
+        charts=found_charts.inputs if selection.renders else (),
+        kustomizations=kustomizations,
+    )
+
+
+def _list_kustomizations(files: Sequence[ListedFile], kustomizations: Kustomizations, listing: Listing) -> list[str]:
+    """Return the directories of the kustomizations in the input, and of those of which it has only a patch."""
+    folders = {}
+    for path, _ in files:
+        folder = kustomizations.find_owner(path) if path != "-" else None
+        if folder and not listing.exclusions.exclude(os.path.join(folder, find_file_name(folder) or NAMES[0])):
+            folders[os.path.realpath(folder)] = os.path.normpath(folder)
+    return list(folders.values())
+
+
+def _list_unbuilt(folders: Sequence[str], kustomizations: Kustomizations) -> Iterator[Part]:
+    """Only a build shows what a kustomization makes of its objects, unless it merely lists them."""
+    roots = dict.fromkeys(kustomizations.incomplete)
+    for folder in folders:
+        file = os.path.join(folder, find_file_name(folder) or NAMES[0])
+        items = [item for item in read(read_text(file), file) if isinstance(item, Item)]
+        if any(item.value.keys() - _LISTING_KEYS for item in items):
+            roots |= dict.fromkeys(kustomizations.list_roots(folder))
+    for root in roots:
+        if kustomizations.is_component(root):
+            yield describe_gap(Gap.COMPONENT, "component", root)
+        else:
+            yield describe_gap(Gap.NOT_RENDERED, "kustomization", root)
+
+
+def _list_unentered(listing: Listing) -> Iterator[Part]:
+    """Name each hidden or linked directory that has a manifest which the input does not have by another path."""
+
+    def is_unread(file: str) -> bool:
+        if identify_file(file) in listing.files or not is_text_file(file) or listing.exclusions.exclude(file):
+            return False
+        with suppress(UnreadableText):
+            return has_object(read_text(file))
+        return False
+
+    for folder in listing.unentered:
+        if any(map(is_unread, find_files(folder, lambda error: None, MANIFEST_SUFFIXES))):
+            yield describe_gap(Gap.NOT_ENTERED, "folder", format_file_name(os.path.normpath(folder)))
+
+
+class _FileReader:
+    """Reads the files that no chart covers."""
+
+    def __init__(
+        self,
+        selection: Selection,
+        kustomizations: Kustomizations,
+        built: builds.Builds,
+        folders: Sequence[str],
+        *,
+        has_charts: bool,
+    ) -> None:
+        self._selection = selection
+        self._kustomizations = kustomizations
+        self._built = built
+        self._folders = {os.path.abspath(folder) for folder in folders}
+        self._has_charts = has_charts
+
+    def read(self, listed: ListedFile) -> list[Part]:
+        """Return the parts of a file, unless a kustomization stands for it."""
+        path, is_named = listed
+        file = _STDIN if path == "-" else format_file_name(os.path.normpath(path))
+        is_built = identify_file(path) in self._built.built_files
+        if is_built or (path != "-" and self._kustomizations.find_owner(path)):
+            return []
+        if not is_named and not is_manifest(file):
+            return _describe_other_file(path, file)
+        if not is_named and is_special_file(path):
+            return [describe_gap(Gap.UNREADABLE, "file", file, "not a regular file; name it as an argument to read it")]
+        try:
+            text = self._selection.listing.read(path)
+        except UnreadableText as error:
+            return [describe_gap(Gap.UNREADABLE, "file", file, error.cause)]
+        if path == "-" and not text.strip():
+            raise UsageError(f"{_STDIN}: it is empty; did the previous command fail?")
+        return self._read_text(text, listed, file)
+
+    def _read_text(self, text: str, listed: ListedFile, file: str) -> list[Part]:
+        if text.startswith(_VAULT):
+            return [describe_gap(Gap.ENCRYPTED, "file", file)]
+        if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
+            return [describe_gap(Gap.OTHER_FORMAT, "file", file)]
+        # A values file or a workflow can have a syntax error too, and even a nested object.
+        must_parse = listed.named or has_object(text) or os.path.basename(file) in NAMES
+        documents = list(read(text, file)) if must_parse or "apiVersion" in text or "kind" in text else []
+        if not must_parse:
+            documents = [document for document in documents if isinstance(document, Item)]
+        parts = list(list_parts(documents, self._build_origin(listed, file), self._selection.namespace))
+        if self._is_unused_patch(listed):
+            return [replace(part, gap=Gap.PATCH, detail="") for part in parts]
+        if not parts and self._has_charts and not self._selection.values and is_values_file(file):
+            return [describe_gap(Gap.VALUES_UNUSED, "values file", file)]
+        return parts
+
+    def _build_origin(self, listed: ListedFile, file: str) -> Origin:
+        inclusions = self._kustomizations.find_inclusions(listed.path)
+        namespaces = [inclusion.namespace for inclusion in inclusions]
+        selected = self._selection.namespace
+        return Origin(
+            name=file,
+            file=file,
+            excludable="" if listed.path == "-" else file,
+            unit=Unit(name=file, folder=os.path.dirname(file) or "."),
+            role=self._choose_role(listed),
+            forced_namespace=selected if selected in namespaces else namespaces[0],
+        )
+
+    def _choose_role(self, listed: ListedFile) -> Role:
+        if listed.named:
+            return Role.DEPLOYED
+        if identify_file(listed.path) in self._built.unbuilt_files:
+            return Role.BASE
+        if self._is_left_out(listed.path) or fragments.is_patch_file(listed.path):
+            return Role.MAYBE_PATCH
+        return Role.DEPLOYED
+
+    def _is_unused_patch(self, listed: ListedFile) -> bool:
+        return not listed.named and fragments.is_patch_file(listed.path) and self._is_left_out(listed.path)
+
+    def _is_left_out(self, path: str) -> bool:
+        """Return whether a file lies in the directory of a kustomization, and none includes it."""
+        if identify_file(path) in self._built.unbuilt_files or self._kustomizations.is_included(path):
+            return False
+        folder = os.path.abspath(path)
+        while (parent := os.path.dirname(folder)) != folder:
+            if parent in self._folders:
+                return True
+            folder = parent
+        return False
+
+
+def _describe_other_file(path: str, file: str) -> list[Part]:
+    """Name a file with another extension if it may yield objects. Documentation and programs only mention them."""
+    if file.lower().endswith((*ARCHIVES, ".jsonnet")):
+        return [describe_gap(Gap.OTHER_FORMAT, "file", file)]
+    if fragments.is_documentation(file) or fragments.is_test(file) or not is_text_file(path):
+        return []
+    with suppress(UnreadableText):
+        text = read_text(path)
+        if file.lower().endswith(_TEMPLATE_SUFFIXES) and has_object(text):
+            return [describe_gap(Gap.TEMPLATE, "file", file)]
+        if mentions_object(text) and not fragments.is_source_code(file, text):
+            return [describe_gap(Gap.OTHER_FORMAT, "file", file)]
+    return []

@@ -1,0 +1,181 @@
+"""One result for each part of the input. The text, the JSON and the exit code are functions of their list."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell
+from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
+from lab.manifest.workloads import get_mapping
+from lab.tools.check import rendering
+from lab.tools.check.answers import Answer, Outcome
+from lab.tools.check.parts import Gap, Part, Role
+from lab.tools.check.planning import Questions
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Exchange:
+    """What one version was asked, and its answers by the keys of the parts."""
+
+    questions: Questions
+    answers: Mapping[str, Answer]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result:
+    """A part with the answer of each version that has it, oldest first, or with the ``gap`` that kept it from one."""
+
+    part: Part
+    """As the last of those versions has it."""
+    answers: Mapping[Cell, Answer] = field(default_factory=dict)
+    gap: Gap | None = None
+    detail: str = ""
+    is_rendered_differently: bool = False
+    """If so, the differences between the stored objects are the chart's."""
+
+    @property
+    def fails(self) -> bool:
+        """Whether it was not judged, and may hide a rejection."""
+        return self.gap is not None and self.gap.fails
+
+
+def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
+    """Return the results in the order of the input. The versions must be in their order."""
+    copies: dict[str, dict[Cell, Part]] = {}
+    for cell, exchange in exchanges.items():
+        for part in exchange.questions.parts:
+            copies.setdefault(part.key, {})[cell] = part
+    results: dict[str, Result] = {}
+    for key, parts in copies.items():
+        results[key] = _judge(parts, exchanges)
+    kept = [result for key, result in results.items() if not _is_repetition(copies[key], results)]
+    # A workload that only repeats another one still decides about its pod.
+    kept = [own for result in kept for own in _separate_from_owner(result, results)]
+    renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
+    return [*kept, *map(_leave_unjudged, rendering.list_gaps(renderings))]
+
+
+def list_new_causes(old: Answer | None, new: Answer) -> list[Cause]:
+    """Return the causes that the earlier version does not have. Another wording about the same field is no new cause.
+
+    So a placeholder such as ``${VERSION}`` in a label, which both versions reject, hides no new rejection of a port.
+    A field that was unknown, and whose value is now invalid, is new: a client without strict validation got it through.
+    """
+    known = group_pairs((_identify(cause), cause) for cause in old.causes) if old else {}
+    added = []
+    for cause in new.causes:
+        earlier = known.get(_identify(cause), [])
+        is_reworded = any(other not in new.causes for other in earlier)
+        if cause not in earlier and not is_reworded:
+            added.append(cause)
+    return added
+
+
+def _identify(cause: Cause) -> tuple[str, str]:
+    is_about_value = cause.field and cause.type != UNKNOWN_FIELD
+    return cause.field, "" if is_about_value else cause.type
+
+
+def _leave_unjudged(part: Part) -> Result:
+    return Result(part=part, gap=part.gap, detail=part.detail)
+
+
+def _judge(parts: Mapping[Cell, Part], exchanges: Mapping[Cell, Exchange]) -> Result:
+    *_, part = parts.values()
+    answers = {cell: exchanges[cell].answers[part.key] for cell, own in parts.items() if own.gap is None}
+    if part.gap:
+        return _leave_unjudged(part)
+    is_different = any(own.item is not part.item and own.value != part.value for own in parts.values())
+    result = Result(part=part, answers=answers, is_rendered_differently=is_different)
+    gap = _find_gap(part, answers, list(exchanges))
+    if gap is None:
+        return result
+    *_, cell = parts
+    return replace(result, gap=gap, detail=_explain(gap, result, exchanges[cell].questions))
+
+
+def _find_gap(part: Part, answers: Mapping[Cell, Answer], cells: Sequence[Cell]) -> Gap | None:
+    """A kind that only some versions know is rejected by the others."""
+    outcomes = {answer.outcome for answer in answers.values()}
+    is_validated = Outcome.JUDGED in outcomes
+    if Outcome.FAILED in outcomes:
+        return Gap.NO_VERDICT
+    if Outcome.AMBIGUOUS in outcomes:
+        return Gap.DEFINITION_CONFLICT
+    if Outcome.DEFINITION_REFUSED in outcomes:
+        return Gap.DEFINITION_REFUSED
+    if not is_validated and not get_mapping(part.value, "metadata"):
+        return Gap.TOOL_SETTINGS if all(answer.status is None for answer in answers.values()) else Gap.NOT_VALIDATED
+    if outcomes == {Outcome.UNDEFINED}:
+        return Gap.NO_DEFINITION
+    if part.role is Role.MAYBE_PATCH and all(map(_is_incomplete, answers.values())):
+        return Gap.PATCH
+    if part.role is Role.BASE and _is_always_rejected_alike(list(answers.values())):
+        return Gap.INCOMPLETE_BASE
+    # With one version, it is a rejection like any other.
+    if not is_validated and len(cells) > 1 and cells[-1] in answers:
+        return Gap.NOT_VALIDATED
+    return None
+
+
+def _is_incomplete(answer: Answer) -> bool:
+    return any(cause.type == REQUIRED for cause in answer.causes)
+
+
+def _is_always_rejected_alike(answers: Sequence[Answer]) -> bool:
+    first = answers[0]
+    return all(answer.causes and not list_new_causes(first, answer) for answer in answers)
+
+
+def _explain(gap: Gap, result: Result, questions: Questions) -> str:
+    if gap is Gap.DEFINITION_CONFLICT:
+        places = [copy.subject.cite() for copy in questions.definitions.list_copies(result.part)]
+        return " or ".join(places)
+    if gap is Gap.NO_VERDICT:
+        cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is Outcome.FAILED)
+        return f"{cell.label}: {_join(answer.causes)}"
+    *_, last = result.answers.values()
+    return _join(last.causes) if gap is Gap.NOT_VALIDATED else ""
+
+
+def _join(causes: Iterable[Cause]) -> str:
+    return "; ".join(cause.text for cause in causes)
+
+
+def _is_repetition(parts: Mapping[Cell, Part], results: Mapping[str, Result]) -> bool:
+    """Return whether other values of its chart give the same object and the same answers, on every version."""
+    originals = {part.original for part in parts.values()}
+    *_, part = parts.values()
+    if len(originals) > 1 or part.original not in results:
+        return False
+    return _summarize(results[part.key]) == _summarize(results[part.original])
+
+
+def _summarize(result: Result) -> dict[Cell, object]:
+    return {cell: (answer.causes, answer.warnings, answer.qos) for cell, answer in result.answers.items()}
+
+
+def _separate_from_owner(result: Result, results: Mapping[str, Result]) -> list[Result]:
+    """Keep of a pod only what its workload does not say: whether admission refuses it, and its class.
+
+    The controller of a custom resource creates the pod even if the input lacks its definition.
+    """
+    if not result.part.owner:
+        return [result]
+    owner = results[result.part.owner]
+    if owner.gap not in (None, Gap.NO_DEFINITION) or result.gap is Gap.NOT_VALIDATED:
+        return []
+    answers = {}
+    for cell, answer in result.answers.items():
+        causes = tuple(cause for cause in answer.causes if cause.type != UNKNOWN_FIELD)
+        is_owner_invalid = owner.gap is None and cell in owner.answers and _is_invalid(owner.answers[cell])
+        answers[cell] = replace(answer, causes=causes, warnings=())
+        if is_owner_invalid and causes:
+            return []
+    return [replace(result, answers=answers)]
+
+
+def _is_invalid(answer: Answer) -> bool:
+    return any(cause.type != UNKNOWN_FIELD for cause in answer.causes)

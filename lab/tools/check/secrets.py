@@ -1,0 +1,58 @@
+"""Keep the body of a Secret out of all that is printed or stored. A wrong indentation can put it anywhere."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from lab.experiment.masking import Masker
+from lab.kubernetes.replies import REQUIRED, Cause
+from lab.manifest.read import Item
+from lab.manifest.workloads import Object
+from lab.tools.check.parts import get_name
+
+_PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
+"""What follows may be a key, and with ``{password:value}`` a key contains the value."""
+_NOT_SHOWN = "the rest is not shown for a Secret"
+
+
+def mask(text: str, secrets: Iterable[Item]) -> str:
+    """Return a text without any value of these Secrets."""
+    return _build_masker(item.value for item in secrets).mask(text)
+
+
+def mask_one(text: str, secret: Object) -> str:
+    """Return a text without any value of a Secret."""
+    return _build_masker([secret]).mask(text)
+
+
+def hide_cause(cause: Cause, secret: Object) -> Cause:
+    """Return a cause that says where a Secret is invalid, and how, but quotes nothing of it."""
+    if not cause.field:
+        return replace(cause, text=mask_one(cause.text, secret))
+    if cause.type == REQUIRED:
+        return cause
+    path = _PLAIN_PATH.match(cause.field)
+    field = path[0] if path else "a field"
+    return replace(cause, field=field, text=f"{field}: {cause.type} ({_NOT_SHOWN})")
+
+
+def _build_masker(secrets: Iterable[Object]) -> Masker:
+    flattened = []
+    for secret in secrets:
+        body = {key: value for key, value in secret.items() if key not in ("apiVersion", "kind", "type")}
+        values = {str(number): value for number, value in enumerate(_list_values(body)) if value != get_name(secret)}
+        flattened.append({"kind": "Secret", "metadata": {"name": get_name(secret)}, "stringData": values})
+    return Masker(flattened)
+
+
+def _list_values(node: Any) -> Iterator[str]:
+    if isinstance(node, dict):
+        node = list(node.values())
+    if isinstance(node, list):
+        for child in node:
+            yield from _list_values(child)
+    elif node is not None:
+        yield str(node)

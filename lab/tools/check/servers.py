@@ -1,0 +1,108 @@
+"""Get the answers of each version from an API server that runs alone on this machine."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.model import Cell, NodeError
+from lab.core.signals import interrupt_on_signal, wait_for_result
+from lab.core.version import rank_version
+from lab.kubernetes import api_server
+from lab.kubernetes.gates import check_gates_exist
+from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Releases
+from lab.kubernetes.upstream import make_gate_lister
+from lab.terminal import console
+from lab.tools.check.discovery import Discovery
+from lab.tools.check.planning import Questions, plan_questions
+from lab.tools.check.reading import Input
+from lab.tools.check.rendering import render_charts
+from lab.tools.check.results import Exchange
+from lab.tools.check.submitting import submit
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Servers:
+    """Where the binaries come from, and where the servers keep their files."""
+
+    releases: Releases
+    cache: Path
+    log: Callable[[str], None]
+    _binaries: dict[Cell, Binaries | None] = field(default_factory=dict)
+
+    def find_kubectl(self, cells: Sequence[Cell]) -> str:
+        """Return the kubectl of the newest version that can be had, or raise NodeError."""
+        for cell in sorted(cells, key=lambda cell: rank_version(cell.version), reverse=True):
+            if binaries := self._fetch(cell):
+                return str(binaries["kubectl"])
+        raise NodeError("no API server can be started; see the errors above")
+
+    def _fetch(self, cell: Cell) -> Binaries | None:
+        """Get the binaries of a version. A failure is reported once."""
+        if cell not in self._binaries:
+            self._binaries[cell] = None
+            with _report_failure(cell):
+                binaries = self.releases.get(KUBERNETES, cell.version)
+                self.releases.get(ETCD, KNOWN["etcd"])
+                check_gates_exist(cell, make_gate_lister(binaries, cell))
+                self._binaries[cell] = binaries
+        return self._binaries[cell]
+
+    def ask(self, cells: Sequence[Cell], source: Input) -> dict[Cell, Exchange]:
+        """Return the answers of each version that has given them. Raise NodeError if none has."""
+        if not source.has_objects:
+            return dict.fromkeys(cells, Exchange(questions=plan_questions(source), answers={}))
+        size = max(2, len(os.sched_getaffinity(0)))
+        exchanges: dict[Cell, Exchange] = {}
+        with interrupt_on_signal():
+            for start in range(0, len(cells), size):
+                exchanges |= self._ask_together(cells[start : start + size], source)
+        if not exchanges:
+            raise NodeError("no API server has answered; see the errors above")
+        return exchanges
+
+    def _ask_together(self, cells: Sequence[Cell], source: Input) -> dict[Cell, Exchange]:
+        """Only this thread can run helm. After a signal, the servers stop first, which ends the other threads."""
+        available = list(filter(self._fetch, cells))
+        exchanges = {}
+        with ThreadPoolExecutor(len(cells)) as pool, ExitStack() as stack:
+            servers = {}
+            for cell in available:
+                self.log(f"{cell.label}: asking the API server")
+                servers[cell] = stack.enter_context(api_server.start(self.cache, self.releases, cell))
+            futures = {}
+            for cell, server in servers.items():
+                with _report_failure(cell):
+                    discovery = wait_for_result(pool.submit(_discover, server))
+                    questions = plan_questions(source, render_charts(source, discovery))
+                    futures[cell] = pool.submit(_submit, server, discovery, questions)
+            for cell, future in futures.items():
+                with _report_failure(cell):
+                    exchanges[cell] = wait_for_result(future)
+        return exchanges
+
+
+@contextmanager
+def _report_failure(cell: Cell) -> Iterator[None]:
+    """A version that fails does not keep the others from answering."""
+    try:
+        yield
+    except NodeError as error:
+        console.print_error(f"{cell.label}: {error}")
+
+
+def _discover(server: api_server.ApiServer) -> Discovery:
+    server.wait_ready()
+    return Discovery.read(server.kubectl, server.check_alive)
+
+
+def _submit(server: api_server.ApiServer, discovery: Discovery, questions: Questions) -> Exchange:
+    try:
+        return Exchange(questions=questions, answers=submit(server.kubectl, discovery, questions.submissions))
+    finally:
+        # An exit is the cause of any other error.
+        server.check_alive()

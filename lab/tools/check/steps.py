@@ -1,0 +1,19 @@
+"""The steps of `lab check`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from lab.core.model import Cell
+from lab.tools.check.reading import Selection, read_input
+from lab.tools.check.servers import Servers
+from lab.tools.check.verdict import Verdict
+
+
+def check(selection: Selection, cells: Sequence[Cell], servers: Servers) -> Verdict:
+    """Read the input, and have the API server of each version judge it. The newest kubectl builds kustomizations."""
+    source = read_input(selection, partial(servers.find_kubectl, cells))
+    verdict = Verdict.reach(cells, servers.ask(cells, source))
+    verdict.require_objects(selection.listing.name, selection.namespace)
+    return verdict

@@ -1,0 +1,154 @@
+"""Submit objects to one API server as dry runs, and keep its answers."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import replace
+from http import HTTPStatus
+
+from lab.core.model import JSON, UsageError
+from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.replies import Cause, Reply
+from lab.manifest.workloads import get_group
+from lab.tools.check import preparing, secrets
+from lab.tools.check.answers import Answer, Outcome
+from lab.tools.check.definitions import Definition
+from lab.tools.check.discovery import Discovery, Resource
+from lab.tools.check.installing import Installation, send
+from lab.tools.check.parts import Gap, is_secret
+from lab.tools.check.planning import Submission
+from lab.tools.check.threads import map_in_threads
+
+DRY_RUN = "?dryRun=All&fieldValidation=Warn"
+"""With ``Strict``, an unknown field would end the request before any value is validated."""
+_CREATED_KINDS = ("CustomResourceDefinition", "PriorityClass", "RuntimeClass")
+_VALIDATED = (HTTPStatus.FORBIDDEN, HTTPStatus.UNPROCESSABLE_ENTITY)
+
+
+def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submission]) -> dict[str, Answer]:
+    """Return the answer to each submission, by its key."""
+    installation = Installation(kubectl, discovery)
+    installation.add_scopes(submissions)
+    # The renderings of a chart with other values repeat most of its objects.
+    identities = {entry.key: _identify(entry, installation) for entry in submissions}
+    distinct = {identities[entry.key]: entry for entry in submissions}
+    by_key = _Server(kubectl, discovery, installation).judge_all(list(distinct.values()))
+    return {key: by_key[distinct[identity].key] for key, identity in identities.items()}
+
+
+def _identify(entry: Submission, installation: Installation) -> Hashable:
+    return id(entry.obj), entry.namespace, installation.get_namespace(entry.scope), entry.definition
+
+
+class _Server:
+    def __init__(self, kubectl: Kubectl, discovery: Discovery, installation: Installation) -> None:
+        self._kubectl = kubectl
+        self._discovery = discovery
+        self._installation = installation
+        self._established: set[Definition] = set()
+        self._namespace_causes: Mapping[str | None, tuple[Cause, ...]] = {}
+
+    def judge_all(self, submissions: Sequence[Submission]) -> dict[str, Answer]:
+        """Judge a prerequisite before it is created, and a custom resource last, while its definition settles."""
+        names = list({entry.namespace for entry in submissions if entry.namespace})
+        self._namespace_causes = dict(zip(names, map_in_threads(self._judge_namespace_name, names), strict=True))
+        custom = [entry for entry in submissions if self._find_built_in(entry) is None]
+        built_in = [entry for entry in submissions if self._find_built_in(entry)]
+        answers = self._judge_each([entry for entry in built_in if entry.obj["kind"] in _CREATED_KINDS])
+        needed = dict.fromkeys(entry.definition for entry in custom)
+        created = self._installation.add_definitions([entry for entry in needed if isinstance(entry, Definition)])
+        self._installation.add_references(built_in)
+        answers |= self._judge_each([entry for entry in built_in if entry.key not in answers])
+        self._established = set(filter(self._installation.is_established, created))
+        return answers | self._judge_each(custom)
+
+    def _judge_namespace_name(self, name: str) -> tuple[Cause, ...]:
+        """The objects go to a namespace of the lab, so the name of their own is judged apart."""
+        reply = send(self._kubectl, f"/api/v1/namespaces{DRY_RUN}", preparing.build_object("v1", "Namespace", name))
+        causes = [cause for cause in reply.causes if cause.field == "metadata.name"]
+        field = "metadata.namespace"
+        return tuple(replace(cause, field=field, text=cause.text.replace(cause.field, field, 1)) for cause in causes)
+
+    def _find_built_in(self, entry: Submission) -> Resource | None:
+        return self._discovery.find(entry.obj["apiVersion"], entry.obj["kind"])
+
+    def _judge_each(self, submissions: Sequence[Submission]) -> dict[str, Answer]:
+        answers = map_in_threads(self._judge, submissions)
+        return {entry.key: answer for entry, answer in zip(submissions, answers, strict=True)}
+
+    def _judge(self, entry: Submission) -> Answer:
+        if resource := self._find_built_in(entry):
+            return self._ask(entry, resource)
+        api_version = entry.obj["apiVersion"]
+        text = f'no matches for kind "{entry.obj["kind"]}" in version "{api_version}"'
+        unserved = Answer(
+            outcome=Outcome.NOT_VALIDATED, causes=(Cause(field="apiVersion", type="Not served", text=text),)
+        )
+        definition = entry.definition
+        if definition is Gap.DEFINITION_CONFLICT:
+            return replace(unserved, outcome=Outcome.AMBIGUOUS)
+        if not isinstance(definition, Definition):
+            return (
+                unserved
+                if self._discovery.is_built_in(get_group(entry.obj))
+                else replace(unserved, outcome=Outcome.UNDEFINED)
+            )
+        if definition not in self._established:
+            return replace(unserved, outcome=Outcome.DEFINITION_REFUSED)
+        if api_version.rpartition("/")[2] not in definition.versions:
+            return unserved
+        served = f"{definition.prefix}{api_version}"
+        return self._ask(
+            entry, Resource(api_version=served, plural=definition.plural, is_namespaced=definition.is_namespaced)
+        )
+
+    def _ask(self, entry: Submission, resource: Resource) -> Answer:
+        try:
+            obj = preparing.build_request(entry.obj) | {"apiVersion": resource.api_version}
+        except UsageError as error:
+            return Answer(outcome=Outcome.NOT_VALIDATED, causes=(Cause(type="Not sent", text=str(error)),))
+        namespace = self._installation.get_namespace(entry.scope)
+        preparing.remove_namespace(obj)
+        # Kubernetes keeps its own groups to itself, so a definition in one of them may never be served.
+        is_new_kind = not self._discovery.is_built_in(get_group(obj))
+        reply = send(self._kubectl, resource.locate(namespace) + DRY_RUN, obj, is_new_kind=is_new_kind)
+        if reply.status == HTTPStatus.NOT_FOUND and not (is_new_kind or self._find_built_in(entry)):
+            return Answer(outcome=Outcome.DEFINITION_REFUSED, status=reply.status, causes=reply.causes)
+        causes = reply.causes
+        if resource.is_namespaced:
+            causes += self._namespace_causes.get(entry.namespace, ())
+        answer = Answer(
+            outcome=_read_outcome(reply),
+            status=reply.status,
+            causes=causes,
+            warnings=reply.warnings,
+            stored=_restore(reply.stored, entry),
+            is_namespaced=resource.is_namespaced,
+        )
+        return _hide_secret(answer, entry) if is_secret(entry.obj) else answer
+
+
+def _read_outcome(reply: Reply) -> Outcome:
+    if reply.is_accepted or reply.status in _VALIDATED:
+        return Outcome.JUDGED
+    is_refused = reply.is_rejection or reply.status == HTTPStatus.INTERNAL_SERVER_ERROR
+    return Outcome.NOT_VALIDATED if is_refused else Outcome.FAILED
+
+
+def _restore(stored: JSON, entry: Submission) -> JSON:
+    """Return a stored object without what the lab or its server has chosen."""
+    if not stored:
+        return {}
+    preparing.remove_namespace(stored)
+    # It lists every field of the object once more.
+    stored.get("metadata", {}).pop("managedFields", None)
+    return preparing.remove_assigned(stored) | {"apiVersion": entry.obj["apiVersion"]}
+
+
+def _hide_secret(answer: Answer, entry: Submission) -> Answer:
+    return replace(
+        answer,
+        causes=tuple(secrets.hide_cause(cause, entry.obj) for cause in answer.causes),
+        warnings=tuple(secrets.mask_one(warning, entry.obj) for warning in answer.warnings),
+        stored={},
+    )

@@ -1,0 +1,107 @@
+"""Decide whether the check passes, and how much of the input that covers."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.core.formatting import count
+from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, Cell, UsageError
+from lab.core.version import rank_version
+from lab.report.changes.effects import Effect
+from lab.report.changes.entries import Entry
+from lab.tools.check.comparing import Comparison, compare_versions
+from lab.tools.check.parts import Gap
+from lab.tools.check.results import Exchange, Result, list_results
+
+HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Coverage:
+    """How many objects the input has, how many every version has judged, and why not the others."""
+
+    total: int
+    compared: int
+    gaps: Mapping[Gap, int]
+    one_sided: int
+    """Those that a chart renders only for some versions."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Verdict:
+    """The results of the ``versions`` that have answered, oldest first, and those that have not."""
+
+    versions: Sequence[Cell]
+    unanswered: Sequence[Cell]
+    results: Sequence[Result]
+    comparisons: Sequence[Comparison]
+    has_charts: bool = False
+
+    @classmethod
+    def reach(cls, cells: Sequence[Cell], exchanges: Mapping[Cell, Exchange]) -> Verdict:
+        """Judge the answers of at least one version."""
+        versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
+        results = list_results({cell: exchanges[cell] for cell in versions})
+        renderings = [rendering for exchange in exchanges.values() for rendering in exchange.questions.renderings]
+        return cls(
+            versions=versions,
+            unanswered=[cell for cell in cells if cell not in exchanges],
+            results=results,
+            comparisons=compare_versions(results, versions),
+            has_charts=any(not rendering.error for rendering in renderings),
+        )
+
+    @property
+    def exit_code(self) -> int:
+        """That of `lab check`."""
+        if self.unanswered:
+            return EXIT_NODE
+        return EXIT_FALSIFIED if self.list_failures() else EXIT_OK
+
+    def list_failures(self, further: Iterable[Entry] = ()) -> list[str]:
+        """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
+        entries = [*(entry for comparison in self.comparisons for entry in comparison.entries), *further]
+        failures = []
+        for effect, words in HARMS.items():
+            harmed = [entry for entry in entries if entry.effect is effect and entry.is_worse]
+            owners = {(owner.noun, owner.key) for entry in harmed for owner, _ in entry.members}
+            phrase = "rejected" if effect is Effect.REJECTED and len(self.versions) == 1 else words
+            nouns = Counter(noun for noun, _ in sorted(owners))
+            failures += [f"{count(total, noun)} {phrase}" for noun, total in nouns.items()]
+        if unjudged := sum(result.fails for result in self.results):
+            failures.append(f"{count(unjudged, 'part')} of the input not judged")
+        return failures
+
+    def measure_coverage(self) -> Coverage:
+        """Count the objects."""
+        objects = [result for result in self.results if result.part.is_object]
+        judged = [result for result in objects if result.gap is None]
+        compared = sum(len(result.answers) == len(self.versions) for result in judged)
+        gaps = Counter(result.gap for result in objects if result.gap)
+        return Coverage(
+            total=len(objects), compared=compared, gaps=dict(gaps.most_common()), one_sided=len(judged) - compared
+        )
+
+    def require_objects(self, paths: str, namespace: str | None, *, has_pods: bool = False) -> None:
+        """Raise UsageError if the selection has left nothing to judge, unless the caller ``has_pods`` to run."""
+        if has_pods:
+            return
+        others = {result.part.namespace for result in self.results if result.gap is Gap.OTHER_NAMESPACE}
+        selected = [
+            result for result in self.results if result.part.is_object and result.gap is not Gap.OTHER_NAMESPACE
+        ]
+        if others and not any(map(_is_namespaced, selected)):
+            names = ", ".join(sorted(map(str, others)))
+            raise UsageError(
+                f"{paths}: no object is in the namespace {namespace}; pass -n with one of {names}, or omit it"
+            )
+        if not selected and not any(result.fails or result.gap is Gap.EMPTY for result in self.results):
+            raise UsageError(
+                f"{paths}: no Kubernetes object is left to check; pass the manifests, charts or kustomizations"
+            )
+
+
+def _is_namespaced(result: Result) -> bool:
+    return all(answer.is_namespaced for answer in result.answers.values())

@@ -1,0 +1,209 @@
+"""Small folders and their exit codes, on the real API servers of two versions. All cases share these servers."""
+
+import json
+import re
+import shlex
+import shutil
+from contextlib import ExitStack, nullcontext
+from typing import NamedTuple
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import Cell
+from lab.kubernetes import api_server
+from lab.kubernetes.releases import Releases
+from tests.conftest import NEWEST, require_version
+from tests.tools.check.samples import (
+    SETTINGS,
+    join,
+    write_chart,
+    write_definition,
+    write_deployment,
+    write_files,
+    write_object,
+    write_policy,
+)
+
+OLD = "v1.35.12"
+BOTH = f"--versions={OLD},{NEWEST}"
+ONE = f"--versions={NEWEST}"
+POLICY = write_policy()
+VALID = write_policy("192.0.2.0/24")
+NEWLY_REJECTED = "Failed: 1 object newly rejected"
+SMALL = "requests: {cpu: 200m, memory: 128Mi}"
+LIMITS = write_object(
+    "LimitRange",
+    "defaults, namespace: shop",
+    rest="spec: {limits: [{type: Container, default: {cpu: 200m, memory: 128Mi}}]}",
+)
+EMPTY_BLOCK = write_deployment("web, namespace: shop", "resources: {}", f"resources: {{{SMALL}}}")
+RESTRICTED = write_object("Namespace", "shop, labels: {pod-security.kubernetes.io/enforce: restricted}")
+BUDGET = write_object(
+    "PodDisruptionBudget",
+    "web",
+    '{{ .Capabilities.APIVersions.Has "policy/v1/PodDisruptionBudget" | ternary "policy/v1" "policy/v1beta1" }}',
+)
+LEGACY = (
+    '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}\n'
+    + write_object("PodSecurityPolicy", "web", "policy/v1beta1")
+    + "{{ end }}"
+)
+OFFICE = write_chart(policy=write_policy('{{ required "office is required" .Values.office }}'))
+INT32 = "{type: integer, format: int32, maximum: 4294967295}"
+SOPS = "sops: {mac: 'ENC[AES256_GCM]'}"
+
+
+class Case(NamedTuple):
+    files: dict
+    code: int
+    words: str
+    arguments: str = f". {BOTH}"
+
+
+def gauge(group, version="v1", size=1):
+    return write_object("Gauge", "small", f"{group}/{version}", f"size: {size}")
+
+
+CASES = {
+    "a valid object": Case({"a.yaml": VALID}, 0, "Passed: 1 of 1 object compared."),
+    "a new rejection": Case({"a.yaml": POLICY}, 1, "NetworkPolicy office (a.yaml:9)"),
+    "three ranges": Case({"a.yaml": write_policy(rest="        - ipBlock: {cidr: 198.51.100.7/24}\n        - ipBlock: {cidr: 203.0.113.9/24}")}, 1, "3 such reasons in all"),
+    "behind an unknown field": Case({"a.yaml": write_policy(rest="  description: office")}, 1, NEWLY_REJECTED),
+    "behind a placeholder in a label": Case({"a.yaml": write_policy(name="a, labels: {v: '${V}'}")}, 1, NEWLY_REJECTED),
+    "behind a placeholder for its namespace": Case({"a.yaml": write_policy(name="a, namespace: '${NS}'")}, 1, NEWLY_REJECTED),
+    "only an unknown field": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 0, 'Rejected by both versions - unknown field "date"'),
+    "an unknown field on one version": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 1, "Failed: 1 object rejected", f". {ONE}"),
+    "an undecodable object": Case({"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS}, 1, "1 was never validated"),
+    "a group without a dot": Case({"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'),
+    "a beta API that is off": Case({"a.yaml": write_object("DeviceClass", "card", "resource.k8s.io/v1beta1"), "b.yaml": SETTINGS}, 1, "no matches for kind"),
+    "a number that is not finite": Case({"a.yaml": f"{SETTINGS}data: {{last: .inf}}", "b.yaml": VALID}, 1, "ConfigMap settings (a.yaml:1): kubectl cannot send"),
+    "the settings of other tools": Case({"a.yaml": VALID, "skaffold.yaml": write_object("Config", "a", "skaffold/v4beta1"), "kind.yaml": "apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster"}, 0, "Passed"),
+    "many CPUs": Case({"a.yaml": write_deployment(container="resources: {requests: {cpu: 64}}")}, 0, "Pods on v1.37.1: 1 Burstable."),
+    "a class under its LimitRange": Case({"a.yaml": EMPTY_BLOCK, "limits.yaml": LIMITS}, 0, "BestEffort becomes Guaranteed"),
+    "the LimitRange of another overlay": Case(
+        {
+            "base/a.yaml": EMPTY_BLOCK, "base/kustomization.yaml": "resources: [a.yaml]", "dev/kustomization.yaml": "resources: [../base]",
+            "prod/limits.yaml": LIMITS, "prod/kustomization.yaml": "resources: [../base, limits.yaml]",
+        },
+        0, "Pods on v1.37.1: 1 Burstable, 1 Guaranteed.",
+    ),
+    "a pod that Pod Security refuses": Case({"a.yaml": join(RESTRICTED, EMPTY_BLOCK)}, 1, "Failed: 1 pod rejected", f". {ONE}"),
+    "the classes and the account of a pod": Case({"a.yaml": write_deployment(pod="priorityClassName: high, runtimeClassName: kata, serviceAccountName: web")}, 0, "Passed", f". {ONE}"),
+    "a mistyped namespace": Case({"a.yaml": join(write_object("Namespace", "shop"), write_object("ClusterRole", "a", "rbac.authorization.k8s.io/v1"), write_policy(name="a, namespace: shop"))}, 2, "pass -n with one of shop", f". -n shpo {BOTH}"),
+    "a namespace without pods": Case({"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)}, 1, "1 is in another namespace", f". -n edge {BOTH}"),
+    "an empty version": Case({"a.yaml": POLICY}, 2, "has an empty item", f". --versions={OLD},"),
+    "nothing to judge": Case({"README.md": POLICY}, 2, "no Kubernetes object is left"),
+    "an unreadable file": Case({"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"),
+    "an unreadable file beside a rejection": Case({"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"),
+    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "Passed: 1 of 2 objects compared; 1 lacks its CRD."),
+    "a definition in each environment": Case(
+        {"prod/a.yaml": join(write_definition("two.example"), gauge("two.example")), "dev/a.yaml": join(write_definition("two.example", "v2"), gauge("two.example", "v2"))},
+        0, "Passed: 4 of 4 objects judged.", f". {ONE}",
+    ),
+    "a rejection by the second copy of a definition": Case(
+        {
+            "dev/crd.yaml": write_definition("peers.example"), "dev/a.yaml": gauge("peers.example"),
+            "prod/crd.yaml": write_definition("peers.example", size=INT32), "prod/a.yaml": gauge("peers.example"),
+        },
+        1, "Gauge small (prod/a.yaml:1)",
+    ),
+    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", "v2"), gauge("both.example", "v2"))}, 0, "1 has conflicting CRDs"),
+    "a definition that is never served": Case(
+        {"a.yaml": join(write_definition("storage.k8s.io", "v9").replace("io}", "io, annotations: {api-approved.kubernetes.io: unapproved}}", 1), gauge("storage.k8s.io", "v9"))},
+        0, "1 has a CRD that is not served", f". {ONE}",
+    ),
+    "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object: next"),
+    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 is an unused patch", f". {ONE}"),
+    "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 is encrypted", f". {ONE}"),
+    "a base that its overlay corrects": Case(
+        {"base/a.yaml": POLICY, "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
+        1, "--exclude /base",
+    ),
+    "a base that its overlay completes": Case(
+        {"base/a.yaml": write_policy("CIDR"), "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
+        0, "1 is an incomplete base", f". {ONE}",
+    ),
+    "a remote base": Case({"far/kustomization.yaml": "resources: [https://git.example/base]", "a.yaml": VALID}, 1, "far: the lab does not fetch"),
+    "the capabilities of the cluster": Case(write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared."),
+    "a kind of a definition among the capabilities": Case(
+        write_chart(a='{{ if .Capabilities.APIVersions.Has "has.example/v1/Gauge" }}\n' + POLICY + "{{ end }}") | {"crds.yaml": write_definition("has.example")}, 1, NEWLY_REJECTED
+    ),
+    "a lowest patch release": Case(write_chart(rest="kubeVersion: '>=1.35.2-0'", a=VALID), 0, "Passed: 1 of 1"),
+    "a highest version": Case(write_chart(rest="kubeVersion: <1.37.0-0", a=VALID) | {"b.yaml": VALID}, 1, "for v1.37.1: chart requires kubeVersion"),
+    "production values": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "NetworkPolicy office with app/values-prod.yaml"),
+    "defaults that do not render alone": Case(OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"),
+    "the values of -f": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"}, 1, NEWLY_REJECTED, f"app -f env/prod.yaml {BOTH}"),
+    "a template that is off": Case(write_chart(a=SETTINGS, policy="{{ if .Values.on }}\n" + POLICY + "{{ end }}"), 0, "values turn off were not seen"),
+    "one template as the argument": Case(write_chart(a=POLICY), 1, NEWLY_REJECTED, f"app/templates/a.yaml {BOTH}"),
+    "a manifest among the files of a chart": Case(write_chart(a=SETTINGS) | {"app/files/a.yaml": POLICY}, 1, NEWLY_REJECTED, f"app app/files/a.yaml {BOTH}"),
+}  # fmt: skip
+ONLY_EXCLUDED = [
+    "an undecodable object", "a group without a dot", "an unreadable file", "a base that its overlay corrects", "a remote base", "a highest version",
+]  # fmt: skip
+
+
+@pytest.fixture(scope="module")
+def servers(cache, artifacts):
+    require_version(OLD)
+    releases = Releases(cache=cache, artifacts=artifacts, progress=print)
+    with ExitStack() as stack:
+        cells = [Cell(distro="upstream", version=version) for version in (OLD, NEWEST)]
+        yield {cell: stack.enter_context(api_server.start(cache, releases, cell)) for cell in cells}
+
+
+@pytest.fixture
+def check(servers, cache, tmp_path, monkeypatch, capfd):
+    """Return a function that writes files and checks them. It returns the exit code, and both streams."""
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    monkeypatch.setattr(api_server, "start", lambda cache, releases, cell: nullcontext(servers[cell]))
+    monkeypatch.chdir(tmp_path)
+
+    def run(files, arguments):
+        if any(name.endswith("Chart.yaml") for name in files) and not shutil.which("helm"):
+            pytest.skip("helm is not installed")
+        write_files(files)
+        code = main(["check", *shlex.split(arguments)])
+        return code, *capfd.readouterr()
+
+    return run
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_exit_code_is_the_verdict(check, name):
+    case = CASES[name]
+    code, output, errors = check(case.files, case.arguments)
+
+    assert case.words in " ".join((output + errors).split())
+    assert code == case.code
+    if name in ONLY_EXCLUDED:
+        [flags] = re.findall(r"nobody deploys: (.*)", output)
+        assert check({}, f"{case.arguments} {flags}")[0] == 0
+
+
+def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
+    password = "correct-horse-battery"
+    secrets = [
+        write_object("Secret", "plain", rest=f"stringData: {{password: {password}}}"),
+        write_object("Secret", "unencoded", rest=f"data: {{password: {password}}}"),
+        write_object("Secret", "key", rest=f"stringData: {{'password:{password}': a}}"),
+        write_object("Secret", f"indented, stringData: {{password: {password}}}"),
+        write_object("Secret", f"label, labels: {{password: {password}!}}"),
+        write_object("Secret", f"{{password: {password}}}"),
+        write_object("secret", "small", rest=f"stringData: {{password: {password}}}"),
+        write_object("Secret", "alias", rest=f"stringData: {{password: *{password}}}"),
+    ]
+    files = {
+        "a.yaml": join(POLICY, *secrets),
+        "nameless/kustomization.yaml": "resources: [a.yaml]",
+        "nameless/a.yaml": f"apiVersion: v1\nkind: Secret\nstringData: {{password: {password}}}",
+    }
+    code, output, errors = check(files, f". {BOTH} --json --verbose")
+
+    document = json.loads(output)
+    assert (code, document["passed"]) == (1, False)
+    assert [entry["changes"][0]["field_line"] for entry in document["entries"]] == [9]
+    assert document["objects"][0]["answers"][NEWEST]["causes"] == [
+        {"field": "spec.ingress[0].from[0].ipBlock.cidr", "type": "Invalid value"}
+    ]
+    assert password not in output + errors
