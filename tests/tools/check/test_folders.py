@@ -109,10 +109,6 @@ CASES = {
         1, "Gauge small (prod/a.yaml:1)",
     ),
     "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", "v2"), gauge("both.example", "v2"))}, 0, "1 has conflicting CRDs"),
-    "a definition that is never served": Case(
-        {"a.yaml": join(write_definition("storage.k8s.io", "v9").replace("io}", "io, annotations: {api-approved.kubernetes.io: unapproved}}", 1), gauge("storage.k8s.io", "v9"))},
-        0, "1 has a CRD that is not served", f". {ONE}",
-    ),
     "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object: next"),
     "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 is an unused patch", f". {ONE}"),
     "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 is encrypted", f". {ONE}"),
@@ -207,3 +203,11 @@ def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
         {"field": "spec.ingress[0].from[0].ipBlock.cidr", "type": "Invalid value"}
     ]
     assert password not in output + errors
+
+
+def test_a_definition_that_is_never_served_leaves_its_resources_unjudged(check):
+    """This test is the last, because the server goes on listing that API version."""
+    approved = "io, annotations: {api-approved.kubernetes.io: unapproved}}"
+    definition = write_definition("storage.k8s.io", "v9").replace("io}", approved, 1)
+    code, output, _ = check({"a.yaml": join(definition, gauge("storage.k8s.io", "v9"))}, f". {ONE}")
+    assert (code, "1 has a CRD that is not served" in output) == (0, True)
