@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest.read import Item, RenderedText, identify_file, read
+from lab.manifest.workloads import Object
 from lab.tools.check import secrets
 from lab.tools.check.objects import Origin, list_parts
 from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap, get_name, is_secret
@@ -106,7 +107,7 @@ def _run(builds: Sequence[_Build], listing: Listing, kubectl: str) -> dict[str, 
 
 def _describe_failure(build: _Build, error: str, role: Role, builds: Sequence[_Build]) -> Part:
     """Kustomize quotes whole objects in some errors."""
-    detail = secrets.mask(error, _list_secrets(build.references.resources))
+    detail = secrets.mask_error(error, _list_secrets(build.references.resources))
     gap = Gap.BUILD_FAILED if role is Role.DEPLOYED else Gap.INCOMPLETE_BASE
     # Leaving out the directory must not cost the kustomizations below it.
     prefix = os.path.join(os.path.abspath(build.folder), "")
@@ -121,9 +122,9 @@ def _read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
             yield file, read_text(file)
 
 
-def _list_secrets(files: Iterable[str]) -> list[Item]:
+def _list_secrets(files: Iterable[str]) -> list[Object]:
     documents = [document for file, text in _read_texts(files) for document in read(text, file)]
-    return [document for document in documents if isinstance(document, Item) and is_secret(document.value)]
+    return [document.value for document in documents if isinstance(document, Item) and is_secret(document.value)]
 
 
 def _list_objects(build: _Build, output: str, role: Role, namespace: str | None) -> list[Part]:

@@ -59,6 +59,14 @@ def _add_kinds(documents: dict[str, JSON], definition: Definition) -> None:
         resources.append(resource | {"verbs": ["get", "list"]})
 
 
+def _answer_lookup(path: str) -> JSON:
+    """The user's cluster may serve more API versions. Helm fails if a ``lookup`` names one that does not exist."""
+    _, root, *steps = path.split("/")
+    if root == "apis" and len(steps) == 2:
+        return {"kind": "APIResourceList", "groupVersion": "/".join(steps), "resources": [], "items": []}
+    return _NOT_FOUND
+
+
 def _build_handler(documents: Mapping[str, JSON]) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -66,8 +74,9 @@ def _build_handler(documents: Mapping[str, JSON]) -> type[BaseHTTPRequestHandler
 
         def do_GET(self) -> None:
             path, _, _ = self.path.partition("?")
-            body = json.dumps(documents.get(path, _NOT_FOUND)).encode()
-            self.send_response(HTTPStatus.OK if path in documents else HTTPStatus.NOT_FOUND)
+            document = documents.get(path) or _answer_lookup(path)
+            body = json.dumps(document).encode()
+            self.send_response(HTTPStatus.NOT_FOUND if document is _NOT_FOUND else HTTPStatus.OK)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -10,8 +11,7 @@ from pathlib import Path
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest.read import identify_file
-from lab.manifest.workloads import Object
+from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from lab.tools.check.objects import has_object
 from lab.tools.check.parts import Gap, Part, Role, describe_gap
 from lab.tools.common.fragments import is_chart_test
@@ -22,7 +22,7 @@ from lab.tools.helm.values_files import ValuesFile
 from lab.tools.inputs.listing import ListedFile, Listing
 
 _RENDERED_FOLDERS = ("templates/", "charts/")
-_NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/", "files/")
+_NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/")
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
 
@@ -60,6 +60,10 @@ class FoundCharts:
     def covers(self, listed: ListedFile) -> bool:
         """Return whether the rendering of a chart stands for a file."""
         return identify_file(listed.path) in self.files
+
+    def may_be_values(self, path: str) -> bool:
+        """Return whether a file looks like the values of one of the charts."""
+        return any(_has_values(path, entry.chart) for entry in self.inputs)
 
     def list_unrendered(self) -> list[Part]:
         """Return a part for each chart, for a command that does not render."""
@@ -126,38 +130,55 @@ def _read(path: str) -> str:
 
 
 def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundCharts) -> Iterator[Variant]:
-    for path in _list_candidates(folder):
-        text = _read(path)
-        if has_object(text) or listing.exclusions.exclude(path):
-            continue
-        content = parse_mapping(text)
-        if not _has_values(path, content, folder, chart):
-            continue
+    """Yield the values that are deployed, and then those that only try the chart out."""
+    variants = []
+    for path in _list_values_files(folder, chart):
         name = format_file_name(path)
-        if "sops" in content:
+        if listing.exclusions.exclude(path):
+            continue
+        if "sops" in parse_mapping(_read(path)):
             found.files.add(identify_file(path))
             found.gaps.append(describe_gap(Gap.ENCRYPTED, "values file", name))
             continue
         role = Role.BASE if name_in_chart(path, folder).startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
-        yield Variant(files=(ValuesFile(name, path),), role=role)
+        variants.append(Variant(files=(ValuesFile(name, path),), role=role))
+    yield from sorted(variants, key=lambda variant: variant.role is Role.BASE)
 
 
-def _list_candidates(folder: str) -> list[str]:
-    """Return the YAML files in a chart that helm does not read, and those around it if it has no sibling."""
-    paths = []
+def _list_values_files(folder: str, chart: Chart) -> list[str]:
+    """Return those in a chart, and those next to it if it has no sibling. In the chart, one known key suffices."""
+    inside = []
     for directory, folders, names in os.walk(folder):
         own = [name for name in folders if not name.startswith(".") and not Path(directory, name, CHART_FILE).exists()]
         folders[:] = sorted(own)
-        paths += [os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")]
-    paths = [path for path in paths if not name_in_chart(path, folder).startswith(_NO_VALUES_FOLDERS)]
-    paths = [path for path in paths if name_in_chart(path, folder) not in DEFAULT_FILES]
+        inside += [os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")]
+    inside = [path for path in inside if not name_in_chart(path, folder).startswith(_NO_VALUES_FOLDERS)]
+    inside = [path for path in inside if is_values_file(path) or not chart.may_read(name_in_chart(path, folder))]
+    paths = [path for path in inside if _has_values(path, chart, least_share=0)]
     parent = Path(folder, os.pardir)
     if len(list(parent.glob(f"*/{CHART_FILE}"))) == 1 and not (parent / CHART_FILE).exists():
-        paths += map(str, sorted(parent.glob("*values*")))
-    return [os.path.normpath(path) for path in paths if path.endswith((".yaml", ".yml"))]
+        around = sorted([*parent.glob("[!.]*"), *parent.glob("values/*")])
+        paths += [path for path in map(str, around) if _has_values(path, chart)]
+    own_files = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
+    return [os.path.normpath(path) for path in paths if identify_file(path) not in own_files]
 
 
-def _has_values(path: str, content: Object, folder: str, chart: Chart) -> bool:
-    if is_chart_test(content) or chart.may_read(name_in_chart(path, folder)):
+def _has_values(path: str, chart: Chart, least_share: float = 0.5) -> bool:
+    """Return whether a file has the name of a values file, or more than this share of its keys are the chart's."""
+    if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
         return False
-    return is_values_file(path) or not content.keys().isdisjoint(chart.values)
+    keys = _read_keys(_read(path))
+    if keys is None:
+        return False
+    known = {"global", *chart.values, *(dependency.name for dependency in chart.dependencies)}
+    is_named = is_values_file(path) or "values" in os.path.basename(path)
+    return is_named or len(keys & known) > least_share * len(keys)
+
+
+@functools.lru_cache(1)
+def _read_keys(text: str) -> frozenset[str] | None:
+    """Return the keys of a text, or None if it has objects or the tests of a chart. Each chart asks in turn."""
+    if has_object(text):
+        return None
+    content = parse_mapping(text)
+    return None if is_chart_test(content) else frozenset(content)

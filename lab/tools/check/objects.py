@@ -96,6 +96,7 @@ def _is_meant_as_object(item: Item) -> bool:
 
 
 def _describe_object(item: Item, key: str, kind: str, origin: Origin, selected: str | None) -> Part:
+    written = origin.forced_namespace or _get_namespace(item.value)
     part = Part(
         key=key,
         noun="object",
@@ -106,7 +107,8 @@ def _describe_object(item: Item, key: str, kind: str, origin: Origin, selected: 
         excludable=origin.excludable,
         item=item,
         unit=origin.unit,
-        namespace=origin.forced_namespace or _get_namespace(item.value) or selected,
+        namespace=written or selected,
+        names_namespace=written is not None and not origin.unit.is_chart,
         role=origin.role,
     )
     return replace(part, gap=_find_gap(part, selected))

@@ -105,6 +105,8 @@ class Part:
     unit: Unit | None = None
     namespace: str | None = None
     """None if neither the input nor ``-n`` names one."""
+    names_namespace: bool = False
+    """Whether it has that namespace without ``-n`` too."""
     role: Role = Role.DEPLOYED
     owner: str = ""
     """For a pod, the key of its workload."""

@@ -14,7 +14,6 @@ from lab.tools.check import builds, charts
 from lab.tools.check.objects import Origin, has_object, list_parts, mentions_object
 from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap
 from lab.tools.common import fragments
-from lab.tools.helm.charts import is_values_file
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.inputs.listing import ARCHIVES, ListedFile, Listing, is_manifest, is_text_file
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations, find_file_name
@@ -73,7 +72,7 @@ def read_input(selection: Selection, find_kubectl: Callable[[], str]) -> Input:
     elif folders:
         built = builds.build_all(folders, kustomizations, listing, find_kubectl(), selection.namespace)
         kustomizations.replace_roots(built.built_roots, {})
-    reader = _FileReader(selection, kustomizations, built, folders, has_charts=bool(found_charts.inputs))
+    reader = _FileReader(selection, kustomizations, built, folders, found_charts)
     parts = [part for listed in files for part in reader.read(listed)]
     parts += [*built.parts, *unrendered, *found_charts.gaps, *_list_unentered(listing)]
     parts += [describe_gap(Gap.UNREADABLE, "folder", entry.file, entry.text) for entry in listing.problems]
@@ -135,14 +134,13 @@ class _FileReader:
         kustomizations: Kustomizations,
         built: builds.Builds,
         folders: Sequence[str],
-        *,
-        has_charts: bool,
+        found_charts: charts.FoundCharts,
     ) -> None:
         self._selection = selection
         self._kustomizations = kustomizations
         self._built = built
         self._folders = {os.path.abspath(folder) for folder in folders}
-        self._has_charts = has_charts
+        self._charts = found_charts
 
     def read(self, listed: ListedFile) -> list[Part]:
         """Return the parts of a file, unless a kustomization stands for it."""
@@ -176,7 +174,7 @@ class _FileReader:
         parts = list(list_parts(documents, self._build_origin(listed, file), self._selection.namespace))
         if self._is_unused_patch(listed):
             return [replace(part, gap=Gap.PATCH, detail="") for part in parts]
-        if not parts and self._has_charts and not self._selection.values and is_values_file(file):
+        if not parts and not self._selection.values and self._charts.may_be_values(listed.path):
             return [describe_gap(Gap.VALUES_UNUSED, "values file", file)]
         return parts
 
@@ -203,7 +201,11 @@ class _FileReader:
         return Role.DEPLOYED
 
     def _is_unused_patch(self, listed: ListedFile) -> bool:
-        return not listed.named and fragments.is_patch_file(listed.path) and self._is_left_out(listed.path)
+        """Return whether a file has the name and the place of a patch. The server may still find it complete."""
+        folder = os.path.dirname(os.path.abspath(listed.path))
+        is_in_place = folder in self._folders or fragments.is_patch_file(folder)
+        is_patch = is_in_place and fragments.is_patch_file(listed.path)
+        return is_patch and not listed.named and self._is_left_out(listed.path)
 
     def _is_left_out(self, path: str) -> bool:
         """Return whether a file lies in the directory of a kustomization, and none includes it."""

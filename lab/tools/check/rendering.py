@@ -14,9 +14,9 @@ from pathlib import Path
 from lab.core.formatting import group_pairs
 from lab.core.texts import format_file_name
 from lab.manifest.read import Item, Problem, RenderedText, identify_file, read
-from lab.tools.check import capabilities
+from lab.tools.check import capabilities, secrets
 from lab.tools.check.charts import ChartInput, Variant
-from lab.tools.check.definitions import list_definitions
+from lab.tools.check.definitions import Definition, list_definitions
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.objects import Origin, list_parts
 from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap
@@ -44,18 +44,39 @@ class Rendering:
 
 
 def render_charts(source: Input, discovery: Discovery) -> list[Rendering]:
-    """Render each chart with each of its values. The cluster has the CustomResourceDefinitions of the input."""
-    if not source.charts:
-        return []
+    """Render each chart with each of its values. The cluster has the CustomResourceDefinitions of the input.
+
+    Those in the templates of a chart are known only afterwards. So a chart that may ask for them is rendered again.
+    """
+    written = list_definitions(source.parts)
+    by_chart = _render(source.charts, source.selection, discovery, written)
+    rendered = [(folder, list_definitions(own[0].parts)) for folder, own in by_chart.items()]
+    for chart in source.charts:
+        foreign = [entry for folder, own in rendered if folder != chart.folder for entry in own]
+        if foreign and _may_ask_for(chart, foreign):
+            by_chart |= _render([chart], source.selection, discovery, [*written, *foreign])
+    return [rendering for own in by_chart.values() for rendering in _relate_variants(own)]
+
+
+def _may_ask_for(chart: ChartInput, definitions: Sequence[Definition]) -> bool:
+    texts = [text for part, _ in chart.chart.walk() for text in part.templates.values() if "APIVersions" in text]
+    return any(definition.group in text for definition in definitions for text in texts)
+
+
+def _render(
+    charts: Sequence[ChartInput], selection: Selection, discovery: Discovery, definitions: Sequence[Definition]
+) -> dict[str, list[Rendering]]:
+    if not charts:
+        return {}
     renderings = []
     with ExitStack() as stack:
-        kubeconfig = stack.enter_context(capabilities.serve(discovery, list_definitions(source.parts)))
+        kubeconfig = stack.enter_context(capabilities.serve(discovery, definitions))
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-charts-")))
         jobs: list[tuple[ChartInput, Variant, Path]] = []
         commands = []
-        for chart in source.charts:
+        for chart in charts:
             path = stack.enter_context(copies.complete(chart.chart)) or os.path.abspath(chart.folder)
-            command = _format_command(chart, path, kubeconfig, source.selection.namespace)
+            command = _format_command(chart, path, kubeconfig, selection.namespace)
             for variant in chart.variants:
                 output = root / str(len(jobs))
                 jobs.append((chart, variant, output))
@@ -65,9 +86,9 @@ def render_charts(source: Input, discovery: Discovery) -> list[Rendering]:
             if result.error:
                 renderings.append(Rendering(chart=chart.folder, variant=variant, error=_explain(result, variant)))
             else:
-                parts = list(_read_output(output, chart, variant, source.selection))
+                parts = list(_read_output(output, chart, variant, selection))
                 renderings.append(Rendering(chart=chart.folder, variant=variant, parts=parts))
-    return _link_repetitions(renderings)
+    return group_pairs((rendering.chart, rendering) for rendering in renderings)
 
 
 def _format_command(chart: ChartInput, path: str, kubeconfig: Path, namespace: str | None) -> list[str]:
@@ -82,7 +103,7 @@ def _format_command(chart: ChartInput, path: str, kubeconfig: Path, namespace: s
 def _explain(result: programs.ToolResult, variant: Variant) -> str:
     if not result.has_run:
         return f"{result.error}; {INSTALLATIONS[UnevaluatedReason.CHART]}"
-    error = result.error
+    error = secrets.hide_quotations(result.error)
     for file in variant.files:
         error = error.replace(file.path, file.name)
     return f"{error}; run helm dependency build" if _MISSING_DEPENDENCY in error else error
@@ -92,6 +113,8 @@ def _read_output(output: Path, chart: ChartInput, variant: Variant, selection: S
     name = f"{chart.folder} with {variant.name}" if variant.files else chart.folder
     sources = frozenset([os.path.realpath(chart.folder)])
     unit = Unit(name=name, folder=chart.folder, is_rendered=True, is_chart=True, workload_sources=sources)
+    # Without another rendering to tell it from, an entry need not repeat the values of -f.
+    values = "" if selection.values else variant.name
     for path in sorted(path for path in output.rglob("*") if path.is_file()):
         _, *steps = path.relative_to(output).parts
         template = "/".join(steps)
@@ -103,11 +126,10 @@ def _read_output(output: Path, chart: ChartInput, variant: Variant, selection: S
         origin = Origin(
             name=f"{name}: {template}",
             file=file,
-            excludable=file,
+            excludable=values or file,
             unit=unit,
             role=variant.role,
-            # Without another rendering to tell it from, an entry need not repeat the values of -f.
-            values="" if selection.values else variant.name,
+            values=values,
         )
         texts = [text for _, text in split_by_template(path.read_text(encoding="utf-8", errors="replace"))]
         documents = [document for text in texts for document in _read_document(text, file)]
@@ -129,17 +151,34 @@ def _read_document(text: str, file: str) -> list[Item | Problem]:
     return list(read(RenderedText(text), file))
 
 
-def _link_repetitions(renderings: Sequence[Rendering]) -> list[Rendering]:
-    """Let each object name the first one with the same text, which other values of its chart have rendered."""
-    first: dict[tuple[str, int], Part] = {}
-    linked = []
+def _relate_variants(renderings: Sequence[Rendering]) -> list[Rendering]:
+    """Relate the objects that one chart renders with different values. The defaults come first.
+
+    An object names the first one with the same text as its original. An object of the defaults is only a base if
+    deployed values render it differently, because the defaults can be placeholders.
+    """
+    first: dict[int, Part] = {}
+    changed = set()
+    related = []
     for rendering in renderings:
         parts = []
         for part in rendering.parts:
-            original = first.setdefault((rendering.chart, id(part.item or part)), part)
+            original = first.setdefault(id(part.item or part), part)
             parts.append(part if original.unit == part.unit else replace(part, original=original.key))
-        linked.append(replace(rendering, parts=parts))
-    return linked
+            if original is part and part.values and part.role is Role.DEPLOYED:
+                changed.add(_identify_slot(part))
+        related.append(replace(rendering, parts=parts))
+    repeated = {part.original for rendering in related for part in rendering.parts if part.role is Role.DEPLOYED}
+    defaults = []
+    for part in related[0].parts:
+        is_base = _identify_slot(part) in changed and part.key not in repeated
+        defaults.append(replace(part, role=Role.BASE, excludable="") if is_base else part)
+    return [replace(related[0], parts=defaults), *related[1:]]
+
+
+def _identify_slot(part: Part) -> str:
+    """Return the template, the kind and the position of an object."""
+    return part.key.removeprefix(part.unit.name) if part.unit else part.key
 
 
 def list_gaps(by_version: Mapping[str, Sequence[Rendering]]) -> Iterator[Part]:

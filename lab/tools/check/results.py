@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from http import HTTPStatus
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
@@ -137,7 +138,10 @@ def _explain(gap: Gap, result: Result, questions: Questions) -> str:
         cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is Outcome.FAILED)
         return f"{cell.label}: {_join(answer.causes)}"
     *_, last = result.answers.values()
-    return _join(last.causes) if gap is Gap.NOT_VALIDATED else ""
+    if gap is not Gap.NOT_VALIDATED:
+        return ""
+    has_variable = last.status == HTTPStatus.BAD_REQUEST and "${" in str(result.part.value)
+    return f"{_join(last.causes)}; substitute its variables first" if has_variable else _join(last.causes)
 
 
 def _join(causes: Iterable[Cause]) -> str:
@@ -149,6 +153,8 @@ def _is_repetition(parts: Mapping[Cell, Part], results: Mapping[str, Result]) ->
     originals = {part.original for part in parts.values()}
     *_, part = parts.values()
     if len(originals) > 1 or part.original not in results:
+        return False
+    if part.role is Role.DEPLOYED and results[part.original].part.role is not Role.DEPLOYED:
         return False
     return _summarize(results[part.key]) == _summarize(results[part.original])
 

@@ -9,18 +9,26 @@ from typing import Any
 
 from lab.experiment.masking import Masker
 from lab.kubernetes.replies import REQUIRED, Cause
-from lab.manifest.read import Item
 from lab.manifest.workloads import Object
 from lab.tools.check.parts import get_name
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
 """What follows may be a key, and with ``{password:value}`` a key contains the value."""
+_QUOTATION = re.compile(
+    r"(unknown anchor|invalid map key|literal sources|env source files|(?:with config|in object)(?=.*Secret)).*"
+)
+"""After these words, the YAML parser and the generators of Kustomize repeat what they could not read."""
 _NOT_SHOWN = "the rest is not shown for a Secret"
 
 
-def mask(text: str, secrets: Iterable[Item]) -> str:
-    """Return a text without any value of these Secrets."""
-    return _build_masker(item.value for item in secrets).mask(text)
+def mask_error(text: str, secrets: Iterable[Object]) -> str:
+    """Return an error of Kustomize without any value of these Secrets."""
+    return _build_masker(secrets).mask(hide_quotations(text))
+
+
+def hide_quotations(text: str) -> str:
+    """Return an error of helm or Kustomize without the input that it quotes, which may be that of a Secret."""
+    return _QUOTATION.sub(r"\1 …", text)
 
 
 def mask_one(text: str, secret: Object) -> str:

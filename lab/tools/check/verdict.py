@@ -92,10 +92,12 @@ class Verdict:
         selected = [
             result for result in self.results if result.part.is_object and result.gap is not Gap.OTHER_NAMESPACE
         ]
-        if others and not any(map(_is_namespaced, selected)):
+        is_named = any(result.part.names_namespace for result in selected)
+        has_rival = any(_names_rival(result) for result in self.results if result.gap is Gap.OTHER_NAMESPACE)
+        if (others and not any(map(_is_namespaced, selected))) or (has_rival and not is_named):
             names = ", ".join(sorted(map(str, others)))
             raise UsageError(
-                f"{paths}: no object is in the namespace {namespace}; pass -n with one of {names}, or omit it"
+                f"{paths}: no object names the namespace {namespace}; pass -n with one of {names}, or omit it"
             )
         if not selected and not any(result.fails or result.gap is Gap.EMPTY for result in self.results):
             raise UsageError(
@@ -105,3 +107,8 @@ class Verdict:
 
 def _is_namespaced(result: Result) -> bool:
     return all(answer.is_namespaced for answer in result.answers.values())
+
+
+def _names_rival(result: Result) -> bool:
+    """Return whether an object that ``-n`` leaves out suggests another value. Any application may use kube-system."""
+    return result.part.names_namespace and not str(result.part.namespace).startswith("kube-")

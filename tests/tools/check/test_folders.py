@@ -130,6 +130,19 @@ CASES = {
     "production values": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "NetworkPolicy office with app/values-prod.yaml"),
     "defaults that do not render alone": Case(OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"),
     "the values of -f": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"}, 1, NEWLY_REJECTED, f"app -f env/prod.yaml {BOTH}"),
+    "placeholders in the defaults": Case(write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}") | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"}, 0, "1 is an incomplete base"),
+    "test values that repeat deployed ones": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "with app/values-prod.yaml"),
+    "only test values": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"}, 1, "--exclude /app/ci/a.yaml"),
+    "values next to the chart": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "prod.yaml": "office: 192.0.2.1/24"}, 1, "with prod.yaml"),
+    "a lookup of a custom kind": Case(
+        write_chart(a=SETTINGS, b='{{ if or (lookup "far.example/v1" "Issuer" "" "a") (lookup "far.example/v1" "Issuer" "a" "").items }}\n' + POLICY + "{{ end }}"), 0, "Passed: 1 of 1"
+    ),
+    "a definition in another chart": Case(
+        write_chart(a='{{ if .Capabilities.APIVersions.Has "other.example/v1" }}\n' + POLICY + "{{ end }}") | write_chart("operator", crd=write_definition("other.example")), 1, NEWLY_REJECTED
+    ),
+    "a mistyped namespace beside an object without one": Case({"a.yaml": join(SETTINGS, write_policy(name="a, namespace: shop"))}, 2, "one of shop", f". -n shpo {BOTH}"),
+    "a namespace beside kube-system": Case({"a.yaml": join(SETTINGS, write_object("ConfigMap", "a, namespace: kube-system"))}, 0, "Passed", f". -n shop {BOTH}"),
+    "a complete object with the name of a patch": Case({"kustomization.yaml": "resources: []", "manual/patch-server.yaml": POLICY}, 1, NEWLY_REJECTED),
     "a template that is off": Case(write_chart(a=SETTINGS, policy="{{ if .Values.on }}\n" + POLICY + "{{ end }}"), 0, "values turn off were not seen"),
     "one template as the argument": Case(write_chart(a=POLICY), 1, NEWLY_REJECTED, f"app/templates/a.yaml {BOTH}"),
     "a manifest among the files of a chart": Case(write_chart(a=SETTINGS) | {"app/files/a.yaml": POLICY}, 1, NEWLY_REJECTED, f"app app/files/a.yaml {BOTH}"),
@@ -191,6 +204,8 @@ def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
     ]
     files = {
         "a.yaml": join(POLICY, *secrets),
+        **write_chart(a=write_object("Secret", "a", rest=f"stringData: {{password: *{password}}}")),
+        "literal/kustomization.yaml": f"secretGenerator: [{{name: a, literals: [password={password}, user]}}]",
         "nameless/kustomization.yaml": "resources: [a.yaml]",
         "nameless/a.yaml": f"apiVersion: v1\nkind: Secret\nstringData: {{password: {password}}}",
     }

@@ -158,18 +158,18 @@ def test_every_values_file_is_rendered_or_named(read):
         "deploy/app/secrets.yaml": "size: ENC\nsops: {mac: ENC}",
         "deploy/app/artifacthub-repo.yml": "owners: []",
         "deploy/values-staging.yaml": "size: 3",
-        "environments/test/values.yaml": "size: 4",
+        "environments/test/app.yaml": "size: 4",
     }
     source = read(files)
 
     assert [(variant.name, variant.role) for variant in source.charts[0].variants] == [
         ("", Role.DEPLOYED),
         ("deploy/app/prod.yaml", Role.DEPLOYED),
-        ("deploy/app/ci/small.yaml", Role.BASE),
         ("deploy/values-staging.yaml", Role.DEPLOYED),
+        ("deploy/app/ci/small.yaml", Role.BASE),
     ]
     assert describe(source.parts) == [
-        ("environments/test/values.yaml", Gap.VALUES_UNUSED),
+        ("environments/test/app.yaml", Gap.VALUES_UNUSED),
         ("deploy/app/secrets.yaml", Gap.ENCRYPTED),
     ]
 

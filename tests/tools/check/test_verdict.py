@@ -220,7 +220,7 @@ def test_a_version_without_an_answer_is_never_a_pass(check, command):
 
 @pytest.mark.parametrize(("is_namespaced", "code"), [(True, 0), (False, 2)])
 def test_a_namespace_needs_an_object_of_its_own(check, is_namespaced, code):
-    files = {"a.yaml": join(gauge(), gauge("b, namespace: shop"))}
+    files = {"a.yaml": join(gauge(), gauge("b, namespace: kube-system"))}
     assert check(files, "-n shpo", a=(Answer(is_namespaced=is_namespaced),))[0] == code
 
 
