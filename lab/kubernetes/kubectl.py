@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -12,16 +11,13 @@ from lab.core.formatting import keep_end
 from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
 from lab.kubernetes.replies import Reply
-from lab.kubernetes.responses import LOG_STATUS, Response
+from lab.kubernetes.responses import LOG_STATUS, Response, is_rejection, list_error_statuses
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
     from lab.kubernetes.api import Api
 
-REJECTION = re.compile(
-    r"^(Error from server \((AlreadyExists|BadRequest|Forbidden|Invalid)\)|The .* is invalid)", re.MULTILINE
-)
 CLEAN_ENVIRONMENT = ("env", "-i", "KUBERC=off", "/bin/sh", "-c", 'exec "$@"', "sh")
 """Hides the user's kuberc, kubectl variables and proxies. env alone misreads a path that contains ``=``."""
 
@@ -134,7 +130,8 @@ def _has_heartbeat_since(node: Status, since: str) -> bool:
 
 def require_response(result: Completed) -> Completed:
     """Raise CommandError unless kubectl succeeded or the API server rejected the request."""
-    if result.exit_status != 0 and not REJECTION.search(result.stderr):
+    statuses = list_error_statuses(result.stderr)
+    if result.exit_status != 0 and not any(map(is_rejection, statuses)):
         tail = keep_end(result.stderr.strip(), 400)
         raise CommandError(f"kubectl exited with status {result.exit_status}: {tail}")
     return result

@@ -20,6 +20,19 @@ _SUBJECT = re.compile(
     r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+:\s)?'
 )
 _NO_VERDICT = (HTTPStatus.NOT_FOUND, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+_SERVER_ERROR = re.compile(
+    r"^(?:Error from server(?: \((?P<reason>\w+)\))?|(?P<invalid>The .* is invalid))", re.MULTILINE
+)
+"""How kubectl prints a Status. It has a form of its own for the reason Invalid."""
+_STATUS_BY_REASON = {
+    "BadRequest": HTTPStatus.BAD_REQUEST,
+    "Forbidden": HTTPStatus.FORBIDDEN,
+    "NotFound": HTTPStatus.NOT_FOUND,
+    "AlreadyExists": HTTPStatus.CONFLICT,
+    "RequestEntityTooLarge": HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+    "Invalid": HTTPStatus.UNPROCESSABLE_ENTITY,
+}
+"""The values of ``StatusReason`` that are about the object, with their codes in apimachinery's meta/v1/types.go."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +70,15 @@ class Response(Completed):
 def is_rejection(status: int | None) -> bool:
     """Return whether an HTTP status is a refusal of the object. An admission policy chooses its own status."""
     return status is not None and 400 <= status < 500 and status not in _NO_VERDICT
+
+
+def list_error_statuses(text: str) -> list[HTTPStatus]:
+    """Return the HTTP status of each error of the API server in the output of a kubectl that logs no statuses.
+
+    An error whose reason is missing or not about the object, such as a timeout, counts as status 500.
+    """
+    reasons = ["Invalid" if match["invalid"] else match["reason"] for match in _SERVER_ERROR.finditer(text)]
+    return [_STATUS_BY_REASON.get(reason, HTTPStatus.INTERNAL_SERVER_ERROR) for reason in reasons]
 
 
 def list_reasons(text: str) -> list[str]:

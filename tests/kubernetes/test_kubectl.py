@@ -11,12 +11,28 @@ def failed(stderr):
     return Completed(exit_status=1, stdout="", stderr=stderr, seconds=0)
 
 
-@pytest.mark.parametrize("text", ['Warning: x\nThe Pod "a" is invalid: y', "Error from server (Forbidden): no"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        'Warning: x\nThe Pod "a" is invalid: y',
+        "Error from server (Forbidden): no",
+        "Error from server (RequestEntityTooLarge): limit is 3145728",
+    ],
+)
 def test_a_rejection_is_a_response(text):
     assert require_response(failed(text)).stderr == text
 
 
-@pytest.mark.parametrize("text", ["The connection to the server was refused", "Error from server (Timeout): slow"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "The connection to the server was refused",
+        "Error from server (Timeout): slow",
+        "Error from server (NotFound): no namespace",
+        "Error from server (Conflict): the object has been modified",
+        "Error from server: etcdserver: request timed out",
+    ],
+)
 def test_a_failed_request_is_not_a_rejection(text):
     with pytest.raises(CommandError):
         require_response(failed(text))

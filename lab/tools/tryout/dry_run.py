@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Sequence
 from dataclasses import replace
+from http import HTTPStatus
 
 from lab.core.model import EXIT_OK, JSON, NodeError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
-from lab.kubernetes.kubectl import REJECTION
-from lab.kubernetes.responses import list_warnings
+from lab.kubernetes.responses import is_rejection, list_error_statuses, list_warnings
 from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
@@ -25,10 +24,8 @@ from lab.tools.tryout.namespaces import get_name, merge_warnings
 from lab.tools.why.computing import explain_stored
 from lab.tools.why.terminal import show_caveats
 
-_INVALID = re.compile(
-    r"^(Error from server \((BadRequest|Invalid)\)|The .* is invalid)|no matches for kind", re.MULTILINE
-)
-"""Other errors, such as a missing permission, are not about the workload."""
+_UNKNOWN_KIND = "no matches for kind"
+"""kubectl sends no request for a kind that the cluster does not serve, so there is no status."""
 _REFERENCES = {
     ACCOUNT: ("serviceAccountName", "serviceAccount"),
     "PriorityClass": ("priorityClassName", "priority", "preemptionPolicy"),
@@ -97,6 +94,16 @@ def _place(obj: JSON, workload: Workload) -> JSON:
     return {**obj, "metadata": metadata}
 
 
+def _already_exists(stderr: str) -> bool:
+    return HTTPStatus.CONFLICT in list_error_statuses(stderr)
+
+
+def _is_invalid(stderr: str) -> bool:
+    """Return whether a rejection is about the object. Status 403 may only mean that the user lacks a permission."""
+    statuses = set(list_error_statuses(stderr)) - {HTTPStatus.FORBIDDEN}
+    return any(map(is_rejection, statuses)) or _UNKNOWN_KIND in stderr
+
+
 def _submit_owner(workload: Workload, cluster: ClusterReader) -> tuple[JSON | None, str]:
     """Return the workload if it would be created, and why it is invalid, if it is. Print any other error."""
     owner = select_owner(workload)
@@ -108,10 +115,10 @@ def _submit_owner(workload: Workload, cluster: ClusterReader) -> tuple[JSON | No
         return owner, ""
     # The API server looks for an object of the same name only after it has validated the new one.
     # The claims of that object already count against the quotas, so they are not submitted again.
-    if "(AlreadyExists)" in stderr:
+    if _already_exists(stderr):
         return None, ""
     reason = format_rejection(stderr)
-    if _INVALID.search(stderr) and not is_partial(owner):
+    if _is_invalid(stderr) and not is_partial(owner):
         return None, reason
     console.show(printable(f"{workload.title}: only its pod is judged, as its own dry run failed: {reason}"), "yellow")
     return None, ""
@@ -124,10 +131,10 @@ def _submit_claims(pod: JSON, owner: JSON | None, workload: Workload, cluster: C
     for template, claim in build_claims(named, owner).items():
         result = cluster.dry_run(_place(claim, workload))
         stderr = result.stderr.decode(errors="replace")
-        if result.returncode == 0 or "(AlreadyExists)" in stderr:
+        if result.returncode == 0 or _already_exists(stderr):
             continue
         reason = format_claim_rejection(template, stderr)
-        if _INVALID.search(stderr) or EXCEEDED in stderr:
+        if _is_invalid(stderr) or EXCEEDED in stderr:
             return reason
         console.show(printable(f"{workload.title}: the dry run failed for {reason}"), "yellow")
     return ""
@@ -149,7 +156,8 @@ def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
         pod = json.loads(result.stdout)
         qos = str(pod["status"]["qosClass"])
         return qos, explain_stored(pod["spec"], qos)
-    if REJECTION.search(stderr) or "Error from server" in stderr:
+    # Any error of the API server keeps the pod from being created, also one for a missing namespace.
+    if list_error_statuses(stderr):
         return "rejected", format_rejection(stderr)
     detail = read_error(result).partition("; if you choose")[0]
     if not detail:

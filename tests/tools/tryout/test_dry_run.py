@@ -20,6 +20,9 @@ JOB = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "hello"}, "
     [
         ('The Job "hello" is invalid: no restartPolicy', ["Job"], "rejected no restartPolicy"),
         ('Error from server (AlreadyExists): jobs.batch "hello" already exists', ["Job", "Pod"], "BestEffort"),
+        ("Error from server (RequestEntityTooLarge): limit is 3145728", ["Job"], "rejected limit is 3145728"),
+        ('error: no matches for kind "Job" in version "batch/v1"', ["Job"], "rejected"),
+        ("Error from server (InternalError): failed calling webhook", ["Job", "Pod"], "only its pod is judged"),
         ("Error from server (Forbidden): no permission", ["Job", "Pod"], "only its pod is judged"),
     ],
 )
