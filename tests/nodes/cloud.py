@@ -53,6 +53,7 @@ SIZES = [
     size("g-2vcpu-8gb", 2, 8192, 0.09375),
     size("g-4vcpu-16gb", 4, 16384, 0.1875),
     size("g-8vcpu-32gb", 8, 32768, 0.375, ("nyc1",)),
+    size("gpu-h100x1-80gb", 20, 245760, 3.39, ("nyc2",)),
 ]
 
 
@@ -159,7 +160,10 @@ class Cloud:
             return self._create(path, body)
         if method == "DELETE":
             return self._delete_by_tag(query["tag_name"])
-        return paginate(path, list(self._get_visible(path).values()), query)
+        listed = list(self._get_visible(path).values())
+        if path == "droplets":
+            listed = [droplet for droplet in listed if get_type(droplet) == query.get("type", "droplets")]
+        return paginate(path, listed, query)
 
     def _route_resource(self, method: str, collection: str, key: str, part: str, body: JSON) -> tuple[int, Any]:
         resource = self._get_visible(collection).get(key)
@@ -306,6 +310,11 @@ def build_resource(path: str, number: int, body: JSON) -> JSON:
         "volume_ids": [],
         "next_backup_window": None,
     }
+
+
+def get_type(droplet: JSON) -> str:
+    """Return the value of the parameter ``type`` with which a droplet is listed."""
+    return "gpus" if droplet["size_slug"].startswith("gpu-") else "droplets"
 
 
 def paginate(path: str, resources: list[JSON], query: dict[str, str]) -> tuple[int, Any]:

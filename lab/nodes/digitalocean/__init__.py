@@ -12,6 +12,9 @@ is digitalocean/openapi, and "Terraform" is digitalocean/terraform-provider-digi
 * A new tag can be unknown to a firewall, and lists can lag.
   Action: Retries for a minute; searches for an unconfirmed resource for two minutes.
   Source: None found; the lab works either way.
+* The list of droplets omits GPU droplets. With ``type=gpus``, it has only those.
+  Action: Searches both lists.
+  Source: OpenAPI, ``droplets_list.yml``
 * A creation takes effect each time it arrives. The API does not redirect, and its errors are JSON with a ``message``.
   Action: Repeats a POST only after a failure to connect, a 429 or a rejection. Any other error leaves its effect open.
   Source: OpenAPI for the errors; none found for the rest.

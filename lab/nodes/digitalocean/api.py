@@ -178,13 +178,13 @@ class Client:
                 return None
             raise
 
-    def all(self, path: str, key: str) -> list[JSON]:
+    def all(self, path: str, key: str, **filters: str) -> list[JSON]:
         """List the resources of all pages."""
         resources: list[JSON] = []
         page = 1
         while True:
             # Without an explicit page the library follows the `next` link, which may leave the configured endpoint.
-            data = self._call(GET, path, {"page": page, "per_page": 200})
+            data = self._call(GET, path, {**filters, "page": page, "per_page": 200})
             if key not in data and data.get("meta") != {"total": 0}:
                 raise _build_response_error(GET, path, f"the field {key!r}")
             resources += data.get(key) or []

@@ -298,14 +298,14 @@ class DropletProvider(folders.FolderProvider):
 
     def _list_entries(self) -> Iterator[JSON]:
         """Yield the locally recorded requests, then all resources of the account."""
-        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
+        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG, iter_resources
 
         client = self._build_client()
         recorded = [json.loads(file.read_text()) for file in self._folders.glob(f"*/{RESOURCES_FILE}")]
         yield from recorded
         # Keys come last, because the API allows only ten lists of them a minute.
         for kind in (TAG, DROPLET, FIREWALL, KEY):
-            yield from client.all(kind.path, kind.entries)
+            yield from iter_resources(client, kind)
 
     def list_nodes(self) -> list[NodeRecord]:
         """List the lab's nodes in the account. Those that expired, or whose local run died, are left over."""

@@ -176,6 +176,13 @@ class Resources:
             raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
 
 
+def iter_resources(client: Client, kind: ResourceKind) -> Iterator[JSON]:
+    """Yield the account's resources of a kind. The API lists GPU droplets only on request, and then no others."""
+    yield from client.all(kind.path, kind.entries)
+    if kind is DROPLET:
+        yield from client.all(kind.path, kind.entries, type="gpus")
+
+
 class _Deletion:
     """The deletion of a node's resources of one kind. Lists lag, so they only supply IDs and confirm no deletion."""
 
@@ -228,7 +235,7 @@ class _Deletion:
 
     def _search(self) -> None:
         """Learn the IDs of the resources with the node's name, and of the droplets with its tag."""
-        for resource in self._client.all(self._kind.path, self._kind.entries):
+        for resource in iter_resources(self._client, self._kind):
             has_tag = self._kind is DROPLET and self._name in (resource.get("tags") or ())
             if has_tag or resource["name"] == self._name:
                 self._known.add(_get_id(resource))

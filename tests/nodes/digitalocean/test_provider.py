@@ -165,7 +165,8 @@ def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp
     with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), open_node(provider):
         pytest.fail("the node must not start")
     assert is_empty(cloud)
-    assert cloud.calls.count(("GET", "droplets", {})) == 1, "cleanup waited for a droplet whose creation was rejected"
+    # One search reads two lists.
+    assert cloud.calls.count(("GET", "droplets", {})) == 2, "cleanup waited for a droplet whose creation was rejected"
 
 
 @pytest.mark.parametrize("is_restricted", [True, False])
@@ -253,6 +254,13 @@ def test_a_resource_whose_creation_response_was_lost_is_found_and_deleted(tmp_pa
     signal.signal(signal.SIGINT, signal.default_int_handler)
     vars(cloud).update(settings)
     with pytest.raises((NodeError, KeyboardInterrupt)), open_node(make(tmp_path)):
+        pytest.fail("the node must not start")
+    assert is_empty(cloud)
+
+
+def test_a_lost_gpu_droplet_is_found_and_deleted(tmp_path, cloud):
+    cloud.lost_responses = {"droplets"}
+    with pytest.raises(NodeError), open_node(make(tmp_path, size="gpu-h100x1-80gb", region="nyc2")):
         pytest.fail("the node must not start")
     assert is_empty(cloud)
 
