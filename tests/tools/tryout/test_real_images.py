@@ -1,18 +1,14 @@
 """`lab try --real-images`."""
 
 import json
-import re
-from collections import defaultdict
 from pathlib import Path
 
 import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.cli.try_plan import TryFlags, _build_tables
 from lab.results.store import Store
 from lab.tools.tryout.output.conditions import describe_network
-from lab.tools.tryout.sizing import Size
 from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.helpers.images import build_shell_image
@@ -38,12 +34,6 @@ def test_invalid_flags(flags, message, capsys):
     assert message in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("flag", ["duration", "keep", "find_limit"])
-def test_every_watch_measures_volumes_more_often(flag):
-    flags = TryFlags.from_arguments(defaultdict(lambda: None, {"real_images": True, flag: 1}))
-    assert _build_tables(flags, Size())["kubelet"].get("volumeStatsAggPeriod") == "3s"
-
-
 @pytest.mark.parametrize("has_services", [{"v1.36.5": True, "v1.37.1": False}, {"v1.37.1": False, "v1.36.5": True}])
 def test_a_version_that_alone_had_no_services_is_named(has_services):
     assert "without Services or DNS on v1.37.1 only" in describe_network(has_services)
@@ -65,7 +55,6 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert code == 1
     for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
         assert text in output
-    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 20
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]

@@ -18,6 +18,7 @@ from lab.terminal import console
 from lab.tools.tryout.extension import LIMIT_S
 from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
+from lab.tools.why.live import HEAVY_THROTTLING, MIN_PERIODS
 from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
 from lab.workloads.common.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations
@@ -40,7 +41,7 @@ _REMEDIES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory."""
+    """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory and CPU."""
 
     watch: Round
     name: str
@@ -51,9 +52,8 @@ class Answer:
     def from_round(cls, watch: Round, name: str, expected: Expectations) -> Answer:
         """Judge a pod."""
         assessment = decide(watch.pods[name], expected)
-        return cls(
-            watch=watch, name=name, assessment=assessment, caveats=list(_iter_memory_caveats(watch, name, assessment))
-        )
+        caveats = [*_iter_memory_caveats(watch, name, assessment), *_iter_throttling_caveats(watch.pods[name])]
+        return cls(watch=watch, name=name, assessment=assessment, caveats=caveats)
 
     @property
     def pod(self) -> WatchedPod:
@@ -146,6 +146,15 @@ def _iter_memory_caveats(watch: Round, pod: str, assessment: Assessment) -> Iter
             yield f"its memory is rising towards its limit: {trend.describe()}"
     if assessment.outcome is Outcome.READY and watch.list_undersampled(pod):
         yield "the watch was too short to tell whether its memory is still rising"
+
+
+def _iter_throttling_caveats(pod: WatchedPod) -> Iterator[str]:
+    """The clause has no figures, so that versions which differ only in them share a sentence."""
+    for name, container in pod.containers.items():
+        periods = container.usage.periods or 0
+        throttled = container.usage.throttled_periods or 0
+        if periods >= MIN_PERIODS and throttled >= HEAVY_THROTTLING * periods:
+            yield f"container {name} was throttled in many of its CPU periods (--verbose counts them)"
 
 
 def _list_thrashing(watch: Round, pod: str) -> list[str]:

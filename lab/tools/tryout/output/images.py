@@ -27,7 +27,7 @@ from lab.tools.why.terminal import list_caveats
 from lab.workloads.common.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import read_expectations
-from lab.workloads.watch.outcome import Cause, Indication, Outcome
+from lab.workloads.watch.outcome import Cause, Indication
 
 SCREEN_ROWS = 40
 LEAST_LOG_ROWS = 4
@@ -231,15 +231,8 @@ def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) ->
 
 def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> list[Line]:
     """Return what the answer could not see."""
-    answers = [answer for section in sections for answer in section.answers.values()]
-    outcomes = {answer.assessment.outcome for answer in answers if answer.watch.list_running(answer.name)}
     *others, last = rounds
     notes = []
-    if outcomes & {Outcome.READY, Outcome.NOT_READY}:
-        change = "yet fail or become ready" if Outcome.NOT_READY in outcomes else "fail later"
-        seconds = rounds[last].duration_s + round(rounds[last].extended_s)
-        text = f"Containers that still ran after {seconds:g} s (--duration) may {change}."
-        notes.append(Line(text, "dim"))
     if others:
         text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
         notes.append(Line(text, "dim"))

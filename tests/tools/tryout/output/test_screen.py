@@ -98,10 +98,21 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
 def test_the_node_is_a_detail_but_what_a_good_outcome_could_not_see_is_not(show, caplog):
     screen = show("unused")
     assert "on a node with" not in screen
-    assert "may fail later" in screen
+    assert "s watched" in screen
+    assert "still ran after" not in screen
     assert "No load was seen" in screen
     caplog.set_level(logging.DEBUG, "lab")
     assert "on a node with" in show("unused")
+
+
+@pytest.mark.parametrize(
+    ("throttled", "periods", "is_named"), [(160, 364, True), (36, 364, False), (9, 9, False), (None, None, False)]
+)
+def test_a_container_that_was_throttled_in_many_periods_is_named(throttled, periods, is_named):
+    container = next(iter(read_pod("unused").containers.values()))
+    usage = Usage(throttled_periods=throttled, periods=periods, is_exact=True)
+    text = describe_container(replace(container, usage=usage))
+    assert ("container app was throttled in many of its CPU periods" in text) == is_named
 
 
 def test_a_starved_node_gets_its_advice_once(show):
