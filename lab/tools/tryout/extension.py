@@ -25,7 +25,7 @@ from lab.workloads.watch.wording import describe_outcome
 
 LIMIT_S = 300
 """The watch is not extended beyond this time after the creation of the first pod."""
-RULE_VERSION = 3
+RULE_VERSION = 4
 """It is in the stamp. Increment it if a watch can end at another time than before."""
 INTERVAL_S = 2
 ANSWER_S = 20

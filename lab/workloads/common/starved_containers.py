@@ -21,24 +21,38 @@ def find_starved_containers(
     These are the ones that a probe has killed, that timed out at their start, or that are not ready yet. A probe that
     fails on a node with CPU to spare is the container's own failure, whatever happened to its earlier instances.
     """
+    was_ready = any(event.kind is Kind.READY and event.uid == pod.uid for event in events)
     starved: dict[str, Starvation] = {}
     for container in pod.containers:
         own = [event for event in events if event.uid == pod.uid and event.container == container.name]
         kills = _list_kill_times(own, container.status, now_s)
         if has_definite_failure(own) or not (kills or _is_late(pod, container.status)):
             continue
-        if starvation := _find_before(pod, own, waits, kills[-1] if kills else now_s):
+        moment_s = kills[-1] if kills else now_s
+        # The kubelet drops events, so a refusal from before the pod was ready may not be the last failure.
+        may_be_timeout = was_ready or not _was_refused(own)
+        if starvation := _find_before(pod, own, waits, moment_s, may_be_timeout=may_be_timeout):
             starved[container.name] = starvation
     return starved
 
 
 def has_definite_failure(events: Sequence[Event]) -> bool:
     """Return whether a starved node cannot cause the last failure of a container's probes, or of one that killed it."""
+    failure = _find_last_failure(events)
+    return failure is not None and failure.is_definite
+
+
+def _was_refused(events: Sequence[Event]) -> bool:
+    failure = _find_last_failure(events)
+    return failure is not None and failure.is_refused
+
+
+def _find_last_failure(events: Sequence[Event]) -> Event | None:
     killing = {event.probe for event in events if event.kind is Kind.PROBE_KILL}
     failures = [event for event in events if event.kind in (Kind.PROBE_FAILED, Kind.PROBE_ERROR)]
     if killing:
         failures = [event for event in failures if event.probe in killing]
-    return bool(failures) and failures[-1].is_definite
+    return failures[-1] if failures else None
 
 
 def was_killed_by_probe(events: Sequence[Event]) -> bool:
@@ -66,7 +80,9 @@ def _is_late(pod: ListedPod, status: ContainerStatus) -> bool:
     return waiting is None or waiting.reason in STARTING or is_timeout(waiting.message)
 
 
-def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s: float) -> Starvation | None:
+def _find_before(
+    pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s: float, *, may_be_timeout: bool
+) -> Starvation | None:
     """Look at the whole life of the instance for a slow start, and at its last seconds for a probe's timeout."""
     created_s = find_creation_s(pod) or moment_s
     starts = [event.time_s for event in events if event.kind in _STARTS and event.time_s]
@@ -77,4 +93,5 @@ def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s
     # A program that catches up afterwards would hide a starved start in the figures of its whole life.
     middle_s = (started_s + end_s) / 2
     whole = waits.find(started_s, end_s, pod.uid)
-    return whole or waits.find(recent_s, end_s, pod.uid) or waits.find_for_program(started_s, middle_s, pod.uid)
+    recent = waits.find(recent_s, end_s, pod.uid) if may_be_timeout else None
+    return whole or recent or waits.find_for_program(started_s, middle_s, pod.uid)

@@ -106,6 +106,11 @@ class Event:
     """The name of the process that the kernel chose to kill."""
     source: RawLine = ""
 
+    @property
+    def is_refused(self) -> bool:
+        """Whether a probe has failed because nothing listened on its port. Only the kubelet's message tells that."""
+        return self.kind is Kind.PROBE_FAILED and "connection refused" in self.message
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:

@@ -557,6 +557,21 @@ def test_a_starved_node_and_missing_peers_excuse_only_what_they_can_cause(result
     assert decide(member, Expectations(pods=3, peers=Peers.NAMED)).outcome is outcome
 
 
+@pytest.mark.parametrize(
+    ("result", "outcome"),
+    [("connect: connection refused", Outcome.NOT_READY), ("i/o timeout", Outcome.UNKNOWN)],
+)
+def test_ten_starved_seconds_excuse_a_timeout_but_not_minutes_of_a_closed_port(result, outcome):
+    item = find_pod("never-ready-7")
+    events = add_event(item, "Unhealthy", f"Readiness probe failed: dial tcp 10.0.0.2:8080: {result}")
+    end_s = END_S + 180
+    raw = starve(WATCH, end_s, lambda time_s: end_s - 10 < time_s)
+    files = build_preview([item], events, History(), end_s, 30)
+    files[rounds.SAMPLES_FILE] = write_samples({"kind": "end"})
+
+    assert decide(rounds.parse_round(raw | files).pods["never-ready-7"]).outcome is outcome
+
+
 @pytest.mark.parametrize(("later_s", "outcome"), [(0, Outcome.UNKNOWN), (200, Outcome.NOT_READY)])
 def test_a_readiness_probe_has_failed_although_the_startup_probe_has_used_up_the_events(later_s, outcome):
     startup = {"tcpSocket": {"port": 80}, "periodSeconds": 1, "failureThreshold": 120}
