@@ -10,10 +10,10 @@ from typing import Annotated
 
 import typer
 
-from lab.cli.accounting import warn_about_unused_patterns
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import UsageError
 from lab.terminal import console
+from lab.tools.common.accounting import warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.helm.values_files import open_values
 from lab.tools.inputs.listing import Listing

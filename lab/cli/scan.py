@@ -11,10 +11,10 @@ import typer
 from rich.text import Text
 
 from lab import __version__
-from lab.cli import accounting
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption
+from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.rules.versions import explain_unchecked
 

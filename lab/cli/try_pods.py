@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
+from lab.cli import setup
 from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
-from lab.cli.scan import RenderOption
-from lab.cli.setup import set_verbose
-from lab.cli.try_plan import TryFlags, check_flags, choose_versions
-from lab.core.texts import printable
-from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
+from lab.cli.scan import ExcludeOption, RenderOption
 from lab.terminal import console
-from lab.tools.common.unevaluated import UnevaluatedReason
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Walker
-from lab.tools.tryout import renderings
-from lab.workloads.watch.helm_hooks import is_installed, list_hooks
+from lab.tools.tryout.request import TryFlags
+
+if TYPE_CHECKING:
+    from lab.experiment import Experiment
+    from lab.nodes.contract import Provider
+    from lab.runner.lab import Lab
 
 # The headings in --help. The common options have none, and come first.
 REAL_IMAGES = "Real images"
@@ -41,6 +38,7 @@ def try_pod(
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
     ] = None,
     render: RenderOption = False,
+    exclude: ExcludeOption = None,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
     ] = None,
@@ -120,74 +118,63 @@ def try_pod(
          gets a lower class, or a file or chart could not be judged
          with --real-images: a container was killed, failed or restarted,
          or a deadline passed
-      2  invalid input
+      2  invalid input, or this machine lacks what a node needs
       3  a pod did not run
          with --real-images: a pod is neither ready nor completed
          with --find-limit: a container has no tested limit
-      5  a node failed
+      5  a node or an API server failed
+      6  a droplet could not be deleted
     """
-    set_verbose(verbose or console.is_verbose())
-    flags = TryFlags.from_arguments(locals())
-    check_flags(flags, nodes)
-    if live:
-        return _try_on_cluster(flags)
-    from lab.cli.try_nodes import try_input
-    from lab.tools.check.reading import Selection, read_input
+    setup.set_verbose(verbose or console.is_verbose())
+    from lab.tools.tryout.steps import try_input
 
-    extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
-    walker = Walker(paths, "try", namespace, extra_kinds, render=render, minors=_list_minors(flags))
-    found = list(walker.stream())
-    source = read_input(Selection(listing=walker.listing, namespace=namespace, renders=render), lambda: "kubectl")
-    needs_pods = real_images or cpu or keep or not source.has_objects
-    workloads = collect_workloads(walker, found, _name_input(flags), needs_pods=needs_pods)
-    show_problems(walker.problems)
-    return try_input(_skip_hooks(workloads) if real_images else workloads, walker, source, flags, nodes)
-
-
-def _name_input(flags: TryFlags) -> str:
-    return "<stdin>" if flags.paths == ["-"] else ", ".join(flags.paths)
-
-
-def _list_minors(flags: TryFlags) -> tuple[int, ...]:
-    """Return the versions to render charts for."""
-    if not flags.render:
-        return ()
-    if flags.live:
-        from lab.tools.tryout.dry_run import read_minor
-
-        return (read_minor(_list_kubectl_flags(flags)),)
-    return renderings.list_minors(choose_versions(flags))
+    flags = TryFlags(
+        paths=paths,
+        versions=versions,
+        namespace=namespace,
+        render=render,
+        exclude=exclude or (),
+        gates=gate or (),
+        results=results,
+        artifacts=artifacts,
+        strict=strict,
+        as_json=as_json,
+        node_cpus=node_cpus or 0,
+        node_memory_mib=0 if node_memory is None else max(1, setup.parse_node_memory(node_memory) >> 20),
+        kernel_parameters=kernel_parameter or (),
+        provider_flags=nodes.list_flags(),
+        cpu=cpu,
+        keep=keep,
+        real_images=real_images,
+        duration_s=duration,
+        find_limit=find_limit,
+        image_archives=image_archive or (),
+        live=live,
+        context=context,
+        kubeconfig=kubeconfig,
+    )
+    return try_input(flags, _Nodes(flags=nodes, artifacts=artifacts, cache=setup.get_cache_folder()))
 
 
-def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
-    """Name and leave out the Helm hooks that an installation does not run, unless the input has nothing else."""
-    installed = [workload for workload in workloads if is_installed(workload)]
-    if not installed:
-        return workloads
-    for workload in workloads:
-        if not is_installed(workload):
-            hooks = ", ".join(list_hooks(workload))
-            text = f"Skipped {workload.title}: it is a Helm hook ({hooks}), which an installation does not run."
-            console.show(printable(text), "yellow")
-    return installed
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Nodes:
+    """See :class:`lab.tools.tryout.request.Nodes`."""
 
+    flags: NodeFlags
+    artifacts: Path | None
+    cache: Path
 
-def _try_on_cluster(flags: TryFlags) -> int:
-    """Here, -n only selects where the dry run takes place."""
-    from lab.tools.tryout.dry_run import dry_run
+    def choose_provider(self) -> type[Provider]:
+        """A token in the environment must not make a quick question cost money."""
+        provider = self.flags.choose(default="local")
+        # This refuses the flags of another provider.
+        self.flags.options(provider)
+        return provider
 
-    walker = Walker(flags.paths, "try", None, (ACCOUNT, "Namespace"), render=flags.render, minors=_list_minors(flags))
-    workloads = collect_workloads(walker, walker.stream(), _name_input(flags))
-    show_problems(walker.problems)
-    if flags.namespace:
-        workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
-    code = dry_run(workloads, _list_kubectl_flags(flags), walker.scopes.objects)
-    skipped = [entry for entry in walker.unevaluated if entry.reason is not UnevaluatedReason.ADMISSION]
-    show_unevaluated(skipped)
-    show_last_line(skipped, walker.omissions)
-    return code
+    def make_lab(self, experiment: Experiment, results: Path) -> Lab:
+        provider = self.choose_provider()
+        options = self.flags.options(provider, vcpus=experiment.node.cpus, memory_mib=experiment.node.memory_mib)
+        return setup.make_lab(experiment, provider.name, options, results, self.artifacts)
 
-
-def _list_kubectl_flags(flags: TryFlags) -> list[str]:
-    values = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
-    return [f"{flag}={value}" for flag, value in values.items() if value]
+    def warn_about_real_images(self) -> None:
+        setup.warn_about_real_images(self.artifacts)

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli import accounting
 from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader
+from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
 from lab.tools.inputs.load import NO_PODS

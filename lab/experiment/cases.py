@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 from msgspec import field
 from msgspec.structs import asdict, replace
@@ -31,6 +31,13 @@ HELPERS: dict[str, JSON] = {
 _TEMPLATE_KEYS = set(TemplateCase.__struct_fields__) - set(ManifestCase.__struct_fields__)
 
 
+class OwnerRejection(NamedTuple):
+    """Why a version rejects a workload. It ``spares_pod`` if the workload only lacks what a tool may add."""
+
+    reasons: Sequence[str]
+    spares_pod: bool
+
+
 class Case(TemplateCase, frozen=True):
     """A pod manifest (``spec``), other manifests that share a name (``objects``), or else a template."""
 
@@ -52,7 +59,9 @@ class Case(TemplateCase, frozen=True):
     is_optional: bool = False
     """Whether the pods are measured even if the API server rejects these ``objects``."""
     owner: JSON | None = None
-    """The workload around the pod, such as a Deployment, which the API server judges first. Only `lab try` sets it."""
+    """The workload around the pod, such as a Deployment. Only `lab try` sets it."""
+    rejections: dict[str, OwnerRejection] = field(default_factory=dict)
+    """By the versions that reject the ``owner``. On a remote node, an earlier stage fills this in."""
     replicas: int = 0
     """How many copies of the original count against the quotas of ``quota_namespace``."""
     rollout: JSON | None = None

@@ -15,6 +15,8 @@ CLIENT_ERROR = re.compile(r"HTTP probe failed with statuscode: (?!408|429)4\d\d"
 """The server has answered, and not that it is slow or overloaded."""
 WRONG_PROTOCOL = re.compile(r"server gave HTTP response to HTTPS client|malformed HTTP |not look like a TLS handshake")
 """The server has answered, but not in the protocol of the probe. These are the words of Go's client."""
+CONNECTION_REFUSED = "connection refused"
+"""Nothing listens on the port of the probe. These are the words of Go's client."""
 MISSING_EXECUTABLE = re.compile(r"executable file not found|\b(ba)?sh: .*: (command )?not found")
 """The words of the runtime, and those of a shell."""
 CONTAINER_ENDED = re.compile(

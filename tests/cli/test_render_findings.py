@@ -6,16 +6,16 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import Future
-from contextlib import ExitStack
 from pathlib import Path
 
 import psutil
 import pytest
 
-from lab.cli import try_nodes
 from lab.core.model import Interrupted
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.common import programs
+from lab.tools.tryout import planning, steps
+from lab.tools.tryout.judged import Judged
 from lab.tools.why import table
 from lab.tools.why.inventory import Explainer
 from lab.tools.why.selection import select_from_files
@@ -158,11 +158,11 @@ def test_a_chart_is_rendered_for_the_versions_in_question(calls, monkeypatch):
     assert [answer["class"] for answer in old["answers"] + new["answers"]] == ["Burstable", "BestEffort"]
     assert new["warnings"] == ["the chart renders it like this only for Kubernetes 1.36"]
     calls.unlink()
-    monkeypatch.setattr(try_nodes, "try_input", lambda *_: 0)
+    monkeypatch.setattr(steps, "_check_first", lambda *_: ({}, 0))
     run("try . --render --versions v1.35.4,1.37")
     assert sorted(word for word in calls.read_text().split() if "kube" in word) == [
-        "--kube-version=1.35.0",
-        "--kube-version=1.37.0",
+        "--kube-version=1.35.4",
+        "--kube-version=1.37.1",
     ]
 
 
@@ -362,19 +362,17 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
         runs.append((versions, len(workloads), web.spec["initContainers"][0].get("restartPolicy")))
         return 0
 
-    def plan(workloads, folder, flags, nodes):
-        return record(workloads, flags.versions), None
+    def plan_group(trial, cells, workloads, folder):
+        return record(workloads, [cell.minor for cell in cells])
 
-    def try_input(workloads, walker, source, flags, nodes):
-        with ExitStack() as folders:
-            return sum(group.plan for group in try_nodes._plan_groups(workloads, flags, nodes, folders))
+    def plan_pods(trial, source, folders, on_kept):
+        return {}, sum(planning.plan_pods(trial, source.workloads, Judged((), {}), folders).groups)
 
-    monkeypatch.setattr(try_nodes, "try_input", try_input)
-    monkeypatch.setattr(try_nodes, "make_plan", plan)
-    monkeypatch.setattr(try_nodes, "validate", lambda plan, lab: None)
+    monkeypatch.setattr(steps, "_check_first", plan_pods)
+    monkeypatch.setattr(planning, "_plan_group", plan_group)
     assert len(run_json("why . --render --versions 1.34,1.35,1.36 --name web")["pods"]) == 2
     assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0
-    assert runs == [("1.34", 2, None), ("v1.35.4,1.36", 2, "Always")]
+    assert runs == [([34], 2, None), ([35, 36], 2, "Always")]
 
     monkeypatch.setattr("lab.tools.tryout.dry_run.read_minor", lambda flags: 34)
     monkeypatch.setattr("lab.tools.tryout.dry_run.dry_run", lambda workloads, *_: record(workloads, ""))

@@ -4,19 +4,19 @@ import pytest
 
 from lab.cli.main import main
 from lab.kubernetes import releases
-from lab.tools.tryout import adhoc
+from lab.tools.tryout import steps
 
 
 @pytest.mark.parametrize(("flags", "minors"), [([], [36, 37]), (["--keep"], [38])])
 def test_a_later_version_changes_only_the_default_of_keep(experiment, node, monkeypatch, flags, minors):
     planned = []
 
-    def record(lab, workloads, cells, **options):
-        planned.extend(cell.minor for cell in cells)
+    def record(trial):
+        planned.extend(cell.minor for cell in trial.cells)
         raise KeyboardInterrupt
 
     monkeypatch.setenv("LAB_ACCEL", "user-mode")
     monkeypatch.setitem(releases.KNOWN, "upstream", [*releases.KNOWN["upstream"][:4], "v1.38.0"])
-    monkeypatch.setattr(adhoc, "build_plan", record)
+    monkeypatch.setattr(steps, "read", record)
     main(["try", "manifests/pods.yaml", *flags])
     assert planned == minors

@@ -10,7 +10,9 @@ from lab.cli.setup import warn_about_real_images
 from lab.core.model import UsageError
 from lab.experiment import Experiment, isolation
 from lab.nodes.local import image
+from lab.tools.check.servers import Servers
 from tests.conftest import ROOT
+from tests.tools.check.fakes import accept_objects
 
 WARNING = "Run only images that you trust"
 
@@ -80,6 +82,7 @@ def test_an_accepted_pod_stays_isolated_after_substitution(tmp_path):
 def test_commands_warn_first_and_refuse_before_boot(tmp_path, monkeypatch, capsys, line):
     monkeypatch.setenv("LAB_ACCEL", "user-mode")
     monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    monkeypatch.setattr(Servers, "_ask_together", accept_objects)
     monkeypatch.chdir(tmp_path)
     write_experiment(tmp_path, {"hostPID": True}, "[stages.watch]")
     shutil.copy(ROOT / "CLAIM.md", tmp_path)

@@ -49,7 +49,6 @@ from lab.runner.plan import Plan
 from lab.runner.run import run_batches
 from lab.stages import by_name
 from lab.stages.common.contract import Options
-from lab.tools.tryout import adhoc
 from tests.helpers.captures import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD = cell_of("v1.34.12")
@@ -441,7 +440,6 @@ def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
     assert verdicts(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
     reading = read(lab.store.attempts(stage="class")[0], lab.claims)
     assert reading.observation is None
-    assert not adhoc.is_usable(reading, lab.experiment)
     assert all("paused for 600 s (this machine was suspended" in judgement.reason for judgement in reading.judgements)
     assert json.loads(reading.raw()["pauses.json"])[0]["seconds"] == pytest.approx(600, abs=1)
 

@@ -1,4 +1,4 @@
-"""Have the API server judge a workload and its pod as written, and verify that the substituted pod is equivalent."""
+"""Have the API server judge a pod as written, and verify that the substituted pod is equivalent."""
 
 from __future__ import annotations
 
@@ -6,20 +6,18 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
-from http import HTTPStatus
 from typing import TypeVar
 
 from lab.core.model import JSON, NodeError, Raw
-from lab.experiment.cases import Case
+from lab.experiment.cases import Case, OwnerRejection
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
-from lab.kubernetes.responses import WARNING_PREFIX, Response, list_reasons, list_warnings
+from lab.kubernetes.responses import WARNING_PREFIX, list_reasons, list_warnings
 from lab.manifest.controllers import add_revision, build_claims
-from lab.manifest.owners import is_job, is_partial
-from lab.manifest.workloads import get_group, get_mapping
+from lab.manifest.owners import is_job
 from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_quota_namespaces
@@ -31,28 +29,28 @@ ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
-NOT_SERVED = "the server could not find the requested resource"
 
 
 class SubstitutionError(NodeError):
     """The lab cannot run a pod that is equivalent to the original."""
 
 
-def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], None]) -> Completed:
-    """Dry-run the workload and both pods, and save the responses.
+def check(
+    kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], None], rejection: OwnerRejection | None = None
+) -> Completed:
+    """Dry-run both pods, and save the responses. ``rejection`` is the verdict of this version on their workload.
 
     Return the rejection of the workload, else the response to the original pod, or raise SubstitutionError.
     """
     for obj in pod.required:
         kubectl.apply(json.dumps(obj))
     name = pod.pod["metadata"]["name"]
-    owner = _submit_owner(kubectl, case.owner, case.quota_namespace or case.namespace) if case.owner else None
+    owner = _build_response(rejection) if rejection else None
     replicas = None
-    if case.owner and owner and owner.exit_status and (_is_not_found(owner) or not is_partial(case.owner)):
-        original = _name_unserved(owner, case.owner)
+    if owner and rejection and not rejection.spares_pod:
+        original = owner
     else:
-        accepted = case.owner if owner and not owner.exit_status else None
-        original, replicas = _submit_original(kubectl, pod.original, case, accepted)
+        original, replicas = _submit_original(kubectl, pod.original, case, None if rejection else case.owner)
     record: JSON = {
         "pod": name,
         **format_record(pod),
@@ -76,23 +74,10 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     return original
 
 
-def _submit_owner(kubectl: Kubectl, owner: JSON, namespace: str) -> Response:
-    """Return the response to a workload, of which only the namespace is changed."""
-    moved = {**owner, "metadata": {**get_mapping(owner, "metadata"), "namespace": namespace}}
-    root = "apis" if get_group(owner) else "api"
-    response = _post(kubectl, moved, f"/{root}/{owner['apiVersion']}", f"{owner['kind'].lower()}s")
-    return response if _is_not_found(response) else response.require_verdict()
-
-
-def _is_not_found(response: Response) -> bool:
-    return response.status == HTTPStatus.NOT_FOUND
-
-
-def _name_unserved(response: Response, owner: JSON) -> Completed:
-    """A 404 for a new object means that its API version is not served, but does not name it."""
-    if not _is_not_found(response):
-        return response
-    return replace(response, stderr=f"{NOT_SERVED}: {owner['kind']} in {owner['apiVersion']}\n")
+def _build_response(rejection: OwnerRejection) -> Completed:
+    """Return a rejection in the form in which kubectl prints one."""
+    stderr = "".join(f"* {reason}\n" for reason in rejection.reasons)
+    return Completed(exit_status=1, stdout="", stderr=stderr, seconds=0.0)
 
 
 def _submit_original(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None) -> tuple[Completed, JSON | None]:
@@ -188,13 +173,9 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
 
 def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
     """Return the API server's response to an object, which it does not store."""
-    return _post(kubectl, obj, api, resource).require_verdict()
-
-
-def _post(kubectl: Kubectl, obj: JSON, api: str, resource: str) -> Response:
     namespace = obj["metadata"]["namespace"]
     path = f"{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
-    return wait_for_namespace(lambda: kubectl.post(path, obj))
+    return wait_for_namespace(lambda: kubectl.post(path, obj)).require_verdict()
 
 
 def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:

@@ -273,7 +273,8 @@ class StageContext:
             pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
         file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
-        response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text))
+        rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
+        response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text), rejection)
         for warning in list_warnings(response.stderr):
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None

@@ -149,11 +149,16 @@ class Part:
 
     def derive(self, noun: str) -> Part:
         """Return the part for something that this object leads to, such as its pod."""
-        original = f"{self.original}: {noun}" if self.original else ""
-        return replace(self, key=f"{self.key}: {noun}", noun=noun, original=original)
+        original = name_derived(self.original, noun) if self.original else ""
+        return replace(self, key=name_derived(self.key, noun), noun=noun, original=original)
 
     def _locate(self, keys: KeyPath) -> int | None:
         return self.item.line((*self.template, *keys)) if self.item else None
+
+
+def name_derived(key: str, noun: str) -> str:
+    """Return the key of something that an object leads to, such as its pod."""
+    return f"{key}: {noun}"
 
 
 def describe_gap(gap: Gap, noun: str, file: str, detail: str = "", *, excludable: str | None = None) -> Part:

@@ -84,10 +84,8 @@ class Verdict:
             total=len(objects), compared=compared, gaps=dict(gaps.most_common()), one_sided=len(judged) - compared
         )
 
-    def require_objects(self, paths: str, namespace: str | None, *, has_pods: bool = False) -> None:
-        """Raise UsageError if the selection has left nothing to judge, unless the caller ``has_pods`` to run."""
-        if has_pods:
-            return
+    def require_objects(self, paths: str, namespace: str | None) -> None:
+        """Raise UsageError if the selection has left nothing to judge."""
         others = {result.part.namespace for result in self.results if result.gap is Gap.OTHER_NAMESPACE}
         selected = [
             result for result in self.results if result.part.is_object and result.gap is not Gap.OTHER_NAMESPACE

@@ -17,12 +17,18 @@ def list_version_warnings(minors: Sequence[int]) -> tuple[ScopeWarning, ...]:
     return (ScopeWarning(f"the chart renders it like this only for Kubernetes {versions}"),) if minors else ()
 
 
-def collect_workloads(
-    walker: Walker, workloads: Iterable[Workload], source: str, *, needs_pods: bool = True
-) -> list[Workload]:
-    """Return a workload for each placement. Raise UsageError if one is needed and lacking, or a part is unreadable."""
+def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:
+    """Return a workload for each placement. Raise UsageError if there is none, or a part is unreadable."""
+    found = list(workloads)
+    placed = place_workloads(walker, found)
+    require_workloads(walker, found, placed, source)
+    walker.skip_context()
+    return placed
+
+
+def place_workloads(walker: Walker, workloads: Sequence[Workload]) -> list[Workload]:
+    """Return a workload for each placement. Call ``walker.skip_context`` afterwards."""
     placed: list[Workload] = []
-    workloads = list(workloads)
     for workload in workloads:
         placements = walker.place(workload.item.file, workload.namespace, workload.kind, workload.name)
         for placement in placements:
@@ -34,16 +40,19 @@ def collect_workloads(
                 warnings=placement.warnings + list_version_warnings(workload.minors),
             )
             placed.append(placed_workload)
+    return placed
+
+
+def require_workloads(walker: Walker, found: Sequence[Workload], placed: Sequence[Workload], source: str) -> None:
+    """Raise UsageError if a part of the input is unreadable, or if no workload is left."""
     errors = [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]
     if errors:
         raise UsageError("\n".join(errors))
-    if workloads and not placed:
+    if found and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
-    if needs_pods and not placed:
+    if not placed:
         lines = [f"{source}: {NO_PODS}"]
         lines += [line for line, _ in format_groups(walker.unevaluated)]
         if suggestion := suggest_rendering(walker.unevaluated):
             lines += ["", suggestion.strip()]
         raise UsageError("\n".join(lines))
-    walker.skip_context()
-    return placed

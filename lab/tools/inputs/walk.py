@@ -71,7 +71,6 @@ class Walker:
         known_charts: Charts | None = None,
     ) -> None:
         self.exclusions = exclusions or Exclusions()
-        self._can_exclude = subcommand != "try"
         self.omissions = Omissions(self.exclusions.paths)
         self.charts = known_charts or Charts()
         self.listing = Listing(paths, self.exclusions)
@@ -253,7 +252,7 @@ class Walker:
             self.recorder.add_file(source.file, UnevaluatedReason.UNRENDERED)
         if problem.harmless:
             self.omissions.unparsed.add(source.file)
-        elif not source.named and self._can_exclude:
+        elif not source.named:
             problem = replace(problem, text=f"{problem.text}; to skip it, add {format_exclusion(source.file)}")
         last = self.problems[-1] if self.problems else None
         is_repeated = last and last.is_template and (last.file, last.harmless) == (problem.file, problem.harmless)

@@ -1,1 +1,1 @@
-"""`lab try`: turn the user's workloads into an experiment, run it, and answer from its results."""
+"""`lab try`: check the user's objects, and run their pods on real nodes. Start with `steps.py`."""

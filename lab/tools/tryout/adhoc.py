@@ -1,4 +1,4 @@
-"""Turn the workloads of `lab try` into an experiment and a plan, and select the readings that answer it."""
+"""Turn the workloads of `lab try` into an experiment."""
 
 from __future__ import annotations
 
@@ -6,9 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from msgspec import structs
-
-from lab.core.model import JSON, Cell, UsageError
+from lab.core.model import JSON, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
 from lab.experiment.images import BUILT_IN, list_sources
@@ -26,27 +24,11 @@ from lab.manifest.workloads import (
     get_mapping,
     get_namespace,
 )
-from lab.results.reading import Reading
-from lab.rules.quantities import parse_memory_bytes
-from lab.runner.lab import Lab
-from lab.runner.plan import Plan, new_run_id
-from lab.runner.schedule import set_parallel
-from lab.stages import by_name, kernel, select
-from lab.stages.common.contract import Options
-from lab.stages.cpu.stage import compute_required_cpus
 from lab.tools.inputs.scope import cite, select_security_labels
-from lab.tools.tryout import namespaces, sizing
+from lab.tools.tryout import namespaces
 from lab.tools.tryout.namespaces import ADMITTING, get_name
 from lab.tools.tryout.rollouts import has_controller_among, select_rollout
 from lab.workloads.watch.helm_hooks import find_install_hook
-
-USED_MIB = 1000
-"""The host memory that a node uses while its pods are idle."""
-DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
-"""The kubelet's own threshold, for ``--keep``, ``--find-limit`` and ``--node-memory``.
-
-The lab's would take 2 GiB from the allocatable memory.
-"""
 
 
 def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:
@@ -165,48 +147,3 @@ def add_archives(
         elif others[reference] != Path(path):
             raise UsageError(f"two archives are given for the image {reference}; remove one")
     return replace(experiment, images=own), others
-
-
-def fit_node(
-    experiment: Experiment, workloads: Sequence[Workload], chosen: sizing.Size, user_mode_cpus: int | None, *, cpu: bool
-) -> Experiment:
-    """Return the experiment with a node for its pods. ``user_mode_cpus`` is the maximum under User-Mode Linux."""
-    if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
-        raise UsageError("--cpu needs pods with the same LimitRanges: select one namespace with -n")
-    limits = sizing.measure_limits(workloads) if experiment.node.real_images else sizing.Size()
-    required_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
-    usable_cpus = min(limits.cpus, user_mode_cpus or limits.cpus)
-    least = sizing.Size(max(required_cpus, usable_cpus), limits.memory_mib)
-    cpus, memory_mib = sizing.size_node(workloads, user_mode_cpus, least, chosen)
-    pages = {} if user_mode_cpus else sizing.count_huge_pages(workloads)
-    if not chosen.memory_mib:
-        pages_bytes = sum(count * parse_memory_bytes(size) for size, count in pages.items())
-        memory_mib += pages_bytes >> 20
-    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages)
-    return replace(experiment, node=node)
-
-
-def build_plan(lab: Lab, workloads: Sequence[Workload], cells: Sequence[Cell], *, cpu: bool, keep: bool) -> Plan:
-    """Return a quick run that reads the cgroups of the pods, or watches their own images."""
-    used_mib = USED_MIB
-    if lab.experiment.node.real_images:
-        stages = select(None, lab.experiment)
-        used_mib += sizing.measure_limits(workloads).memory_mib
-    elif cpu:
-        stages = (kernel.TRY_STAGE, by_name["cpu"])
-    else:
-        stages = (kernel.TRY_STAGE,)
-    plan = Plan(
-        run_id=new_run_id(),
-        cells=tuple(cells),
-        stages=stages,
-        options=Options(quick=True, reps=1),
-        seed=0,
-        keep="always" if keep else "never",
-    )
-    return set_parallel(plan, lab, None, used_mib)
-
-
-def is_usable(reading: Reading, experiment: Experiment) -> bool:
-    """Return whether a reading can be shown. Without real images, a pod that does not run is part of the answer."""
-    return reading.observation is not None and not (experiment.node.real_images and reading.problem)

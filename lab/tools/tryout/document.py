@@ -11,7 +11,9 @@ from lab.tools.check.verdict import Verdict
 from lab.tools.tryout.pod_changes import PodChanges
 
 
-def build_document(verdict: Verdict, pods: Sequence[PodChanges], failures: Sequence[str]) -> JSON:
+def build_document(
+    verdict: Verdict, pods: Sequence[PodChanges], failures: Sequence[str], not_measured: Sequence[JSON]
+) -> JSON:
     """Return the document. ``failures`` are the reasons for which ``--strict`` fails."""
     document = check_document.build_document(verdict)
     del document["passed"]
@@ -23,4 +25,4 @@ def build_document(verdict: Verdict, pods: Sequence[PodChanges], failures: Seque
         document["entries"] += [describe_entry(entry, measured.before, measured.now) for entry in measured.entries]
         reason = f"its pod lacks an answer on {measured.before.label} or {measured.now.label}"
         document["not_compared"] += [{**describe_subject(subject), "reason": reason} for subject in measured.uncompared]
-    return document
+    return document | {"not_measured": list(not_measured)}

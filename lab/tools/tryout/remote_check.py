@@ -1,4 +1,4 @@
-"""The check of the objects as a stage, for a droplet or a host. Their API server is that of k3s on the node."""
+"""The check of the objects as the first stage on a droplet or a host. Their API server is that of k3s on the node."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from lab.core.model import Cell, Raw
+from lab.core.model import Cell
+from lab.manifest.workloads import Workload
 from lab.stages import dry_run
 from lab.stages.common.context import StageContext
-from lab.stages.common.contract import Stage
+from lab.terminal import console
 from lab.tools.check.answers import format_answers, parse_answers
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.installing import remove_all
@@ -19,32 +20,49 @@ from lab.tools.check.reading import Input
 from lab.tools.check.rendering import render_charts
 from lab.tools.check.results import Exchange
 from lab.tools.check.submitting import submit
+from lab.tools.tryout.judged import VersionAnswers
+from lab.tools.tryout.planning import Group
+from lab.tools.tryout.run import Ran
 
 DISCOVERY_FILE = "discovery.json"
+VERSION = 2
+"""Version 1 created the namespaces of the input, and asked with strict validation."""
 
 
-def build_stage(source: Input, cells: Sequence[Cell]) -> Stage:
-    """Return the stage. Everything but the charts is planned here, before a node costs money."""
-    planned = dict.fromkeys(cells, plan_questions(source).submissions)
-    return replace(
-        dry_run.STAGE,
-        version=dry_run.STAGE.version + 1,
-        validate=lambda setup: None,
-        collect=partial(_collect, planned, source),
-    )
+def add_stage(group: Group, source: Input) -> Group:
+    """Return a group whose nodes first judge the objects. All but the charts is planned before a node costs money."""
+    planned = dict.fromkeys(group.plan.cells, plan_questions(source).submissions)
+    collect = partial(_collect, planned, source, group.workloads)
+    stage = replace(dry_run.STAGE, version=VERSION, validate=lambda setup: None, collect=collect)
+    return replace(group, plan=replace(group.plan, stages=(stage, *group.plan.stages)))
 
 
-def _collect(planned: Mapping[Cell, Sequence[Submission]], source: Input, ctx: StageContext) -> None:
+def _collect(
+    planned: Mapping[Cell, Sequence[Submission]], source: Input, workloads: Sequence[Workload], ctx: StageContext
+) -> None:
+    cell = ctx.cluster.cell
     discovery = Discovery.read(ctx.kubectl)
-    submissions = planned[ctx.cluster.cell]
+    submissions = planned[cell]
     if source.charts:
         ctx.save(DISCOVERY_FILE, json.dumps(discovery.documents))
         submissions = plan_questions(source, render_charts(source, discovery)).submissions
-    ctx.save(dry_run.FILE, format_answers(submit(ctx.kubectl, discovery, submissions)))
-    remove_all(ctx.kubectl)
+    try:
+        answers = submit(ctx.kubectl, discovery, submissions)
+        ctx.save(dry_run.FILE, format_answers(answers))
+    finally:
+        remove_all(ctx.kubectl)
+    VersionAnswers(submissions, answers).hand_over(cell, ctx.experiment, workloads)
 
 
-def read_exchange(source: Input, raw: Raw) -> Exchange:
-    """Return the questions and answers of an attempt. Charts are rendered again, so that no Secret is stored."""
-    renderings = render_charts(source, Discovery(json.loads(raw[DISCOVERY_FILE]))) if source.charts else []
-    return Exchange(questions=plan_questions(source, renderings), answers=parse_answers(raw[dry_run.FILE]))
+def read_exchanges(results: Sequence[Ran], source: Input) -> dict[Cell, Exchange]:
+    """Return what each node was asked and has answered. Charts are rendered again, so that no Secret is stored."""
+    exchanges = {}
+    for reading in (reading for ran in results for reading in ran.stored[dry_run.STAGE.name]):
+        raw = reading.raw()
+        if dry_run.FILE not in raw:
+            console.print_error(f"{reading.cell.label}: {reading.problem}")
+            continue
+        renderings = render_charts(source, Discovery(json.loads(raw[DISCOVERY_FILE]))) if source.charts else []
+        questions = plan_questions(source, renderings)
+        exchanges[reading.cell] = Exchange(questions=questions, answers=parse_answers(raw[dry_run.FILE]))
+    return exchanges

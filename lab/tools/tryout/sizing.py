@@ -40,8 +40,35 @@ class Size(NamedTuple):
 ANY = Size()
 
 
+def fit_node(
+    experiment: Experiment, workloads: Sequence[Workload], chosen: Size, most_cpus: int | None, least: Size
+) -> Experiment:
+    """Return the experiment with a node for its pods. ``most_cpus`` is the maximum under User-Mode Linux."""
+    cpus, memory_mib = size_node(workloads, most_cpus, least, chosen)
+    pages = {} if most_cpus else count_huge_pages(workloads)
+    if not chosen.memory_mib:
+        pages_bytes = sum(count * parse_memory_bytes(size) for size, count in pages.items())
+        memory_mib += pages_bytes >> 20
+    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages)
+    return replace(experiment, node=node)
+
+
+def check_chosen(chosen: Size, most_cpus: int | None) -> None:
+    """Raise UsageError if no node can have the size that the user has chosen."""
+    errors = []
+    if most_cpus is not None and chosen.cpus > most_cpus:
+        errors.append(f"--node-cpus {chosen.cpus}: without KVM a node has {most_cpus} at most")
+    most_mib = MAX_OVERCOMMIT * _read_host_mib()
+    if chosen.memory_mib and not LEAST_NODE_MIB <= chosen.memory_mib <= most_mib:
+        limit = f"a node on this machine has from {LEAST_NODE_MIB}Mi to {most_mib >> 10}Gi"
+        errors.append(f"--node-memory {chosen.memory_mib}Mi: {limit}")
+    if errors:
+        raise UsageError("\n".join(errors))
+
+
 def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
     """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
+    check_chosen(chosen, most_cpus)
     cpus = sum(_iter_requests(workloads, "cpu"))
     requested_mib = sum(_iter_requests(workloads, "memory")) / MIB
     # Under User-Mode Linux, lock contention makes a second CPU a net loss.
@@ -49,7 +76,6 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
     vcpus = chosen.cpus or max(default_cpus, math.ceil(cpus), least.cpus)
     pods_mib = max(math.ceil(requested_mib * 11 / 10), least.memory_mib)
     memory_mib = chosen.memory_mib or max(4096, pods_mib + NODE_HEADROOM_MIB)
-    most_mib = MAX_OVERCOMMIT * _read_host_mib()
 
     if len(workloads) > 1:
         subject = f"{len(workloads)} pods together request"
@@ -58,18 +84,10 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
     advice = "lower the requests, or use `lab why`, which needs no node"
     errors = []
     if most_cpus is not None and vcpus > most_cpus:
-        limit = f"without KVM a node has {most_cpus} at most"
-        if chosen.cpus:
-            errors.append(f"--node-cpus {vcpus}: {limit}")
-        else:
-            errors.append(f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}")
-    if not LEAST_NODE_MIB <= memory_mib <= most_mib:
-        if chosen.memory_mib:
-            limit = f"a node on this machine has from {LEAST_NODE_MIB}Mi to {most_mib >> 10}Gi"
-            errors.append(f"--node-memory {memory_mib}Mi: {limit}")
-        else:
-            requested_gib = float(requested_mib / 1024)
-            errors.append(f"{subject} {requested_gib:g} GiB of memory, too much for a node here: {advice}")
+        errors.append(f"{subject} {float(cpus):g} CPUs, but without KVM a node has {most_cpus} at most: {advice}")
+    if memory_mib > MAX_OVERCOMMIT * _read_host_mib():
+        requested_gib = float(requested_mib / 1024)
+        errors.append(f"{subject} {requested_gib:g} GiB of memory, too much for a node here: {advice}")
     if errors:
         raise UsageError("\n".join(errors))
     return Size(vcpus, memory_mib)

@@ -109,7 +109,7 @@ class Event:
     @property
     def is_refused(self) -> bool:
         """Whether a probe has failed because nothing listened on its port. Only the kubelet's message tells that."""
-        return self.kind is Kind.PROBE_FAILED and "connection refused" in self.message
+        return self.kind is Kind.PROBE_FAILED and messages.CONNECTION_REFUSED in self.message
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,14 +2,14 @@
 
 import json
 import re
-from dataclasses import astuple, replace
+from dataclasses import asdict, astuple, replace
 from types import SimpleNamespace
 
 import pytest
 import yaml
 
 from lab.core.model import CommandError, ParseError, WaitTimeout
-from lab.experiment.cases import Case
+from lab.experiment.cases import Case, OwnerRejection
 from lab.experiment.substitution.table import substitute
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.host import Completed, finish_command
@@ -77,11 +77,13 @@ class Cluster:
         stderr = add_status(command, response.exit_status, response.stderr)
         return finish_command("test", command, 0, response.exit_status, response.stdout.encode(), stderr.encode())
 
-    def check(self, name, spec=None, **fields):
+    def check(self, name, spec=None, rejection=None, **fields):
         case = Case(name=name, spec=SPECS[name.partition("-")[0]] | (spec or {}), **fields)
         kubectl = Kubectl(host=SimpleNamespace(run=self.run), argv=("kubectl",), kubeconfig="config")
         pod = substitute(case, ["sleep"], {}, False)
-        return admission.check(kubectl, pod, case, lambda text: self.raw.update({"admission-001.json": text}))
+        return admission.check(
+            kubectl, pod, case, lambda text: self.raw.update({"admission-001.json": text}), rejection
+        )
 
 
 def accept(name, **options):
@@ -120,38 +122,39 @@ def fail(stderr):
     return Completed(exit_status=1, stdout="", stderr=f"{stderr}\n", seconds=0)
 
 
-@pytest.mark.parametrize(
-    ("error", "reason"),
-    [
-        (f'The Job "gpu" is invalid: {NO_POLICY}', NO_POLICY),
-        (f"Error from server (NotFound): {admission.NOT_SERVED}", f"{admission.NOT_SERVED}: Job in batch/v1"),
-        ("Error from server (NotFound): 404 page not found", f"{admission.NOT_SERVED}: Job in batch/v1"),
-    ],
-)
-def test_the_pod_of_a_rejected_workload_is_not_submitted(error, reason):
-    cluster = Cluster(fail(error))
-    response = cluster.check("gpu-4", owner=JOB, quota_namespace="home", replicas=2)
+def test_the_pod_of_a_rejected_workload_is_not_submitted():
+    cluster = Cluster()
+    rejection = OwnerRejection([NO_POLICY, "spec.parallelism: Invalid value"], spares_pod=False)
+    response = cluster.check("gpu-4", rejection=rejection, owner=JOB, quota_namespace="home", replicas=2)
 
-    assert admission.format_rejection(response.stderr) == reason
-    assert cluster.dry_runs == [JOB | {"metadata": {"name": "gpu", "namespace": "home"}}]
-    assert cluster.replicas == []
+    assert admission.format_rejection(response.stderr) == "; ".join(rejection.reasons)
+    assert (cluster.dry_runs, cluster.replicas) == ([], [])
     assert admission.read_admissions(cluster.raw)["gpu-4"].qos is None
 
 
 def test_the_pod_of_a_partial_workload_runs_and_the_rejection_is_named():
-    cluster = Cluster(fail('The Job "" is invalid: no name'), respond("gpu-4"), respond("gpu-4", "substituted"))
-    assert cluster.check("gpu-4", owner=JOB | {"metadata": {}}).exit_status == 0
+    cluster = accept("gpu-4")
+    assert cluster.check("gpu-4", rejection=OwnerRejection(["no name"], spares_pod=True), owner=JOB).exit_status == 0
     assert admission.read_admissions(cluster.raw)["gpu-4"].remarks[-1].endswith("partial manifest: no name")
 
 
-def test_being_partial_does_not_excuse_an_api_version_that_is_gone():
-    cluster = Cluster(fail(f"Error from server (NotFound): {admission.NOT_SERVED}"))
-    assert cluster.check("gpu-4", owner=JOB | {"metadata": {}}).exit_status
+def test_an_accepted_workload_is_not_judged_again():
+    cluster = accept("gpu-4")
+    cluster.check("gpu-4", owner=JOB)
+    assert [obj["kind"] for obj in cluster.dry_runs] == ["Pod", "Pod"]
 
 
-def test_no_response_is_no_rejection_of_a_workload():
+@pytest.mark.parametrize(
+    ("owner", "reason"), [(fail('The Job "" is invalid: no name'), "no name"), (respond("gpu-4"), "")]
+)
+def test_the_response_to_a_workload_that_an_earlier_release_stored_is_read(owner, reason):
+    raw = {"admission-001.json": json.dumps(RECORDS["gpu-4"] | {"owner": asdict(owner)})}
+    assert admission.read_admissions(raw)["gpu-4"].owner_rejection == reason
+
+
+def test_no_response_is_no_rejection():
     with pytest.raises(CommandError):
-        Cluster(UNREACHABLE).check("gpu-4", owner=JOB)
+        Cluster(UNREACHABLE).check("gpu-4")
 
 
 def test_the_original_is_judged_before_the_substituted_pod():

@@ -11,7 +11,8 @@ import pytest
 from lab.manifest.pods import make_pod_name
 from lab.terminal import console
 from lab.tools.tryout.limits.trials import Target, read_trial
-from lab.tools.tryout.output import all_pods, answer, images
+from lab.tools.tryout.output import all_pods, images
+from lab.tools.tryout.output.titles import choose_titles
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.common.timeline import Event, Kind, Limit
 from lab.workloads.watch import stage
@@ -220,7 +221,7 @@ def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
 
 def test_the_templates_of_one_object_have_distinct_titles():
     twins = [WORKLOADS["used"], replace(WORKLOADS["used"], number=99)]
-    assert len(set(answer.choose_titles(twins).values())) == 2
+    assert len(set(choose_titles(twins).values())) == 2
 
 
 def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_uncertain():

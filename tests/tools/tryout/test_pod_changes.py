@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.core.model import Cell
 from lab.manifest.pods import make_pod_name
 from lab.report.changes.effects import Effect
 from lab.results.reading import Reading
@@ -137,10 +138,12 @@ def test_watched_outcomes_differ_in_their_kind_and_not_in_their_timing(monkeypat
 def test_the_renderings_of_one_workload_get_the_same_pod():
     web = WORKLOADS["range-pod-absent"]
     workloads = [replace(web, number=1, minors=(36,)), replace(web, number=2, minors=(37,))]
-    groups = renderings.group_versions(workloads, "1.36,1.37")
-    assert [(versions, make_pod_name(own)) for versions, [own] in groups] == [
-        ("1.36", "range-pod-absent-1"),
-        ("1.37", "range-pod-absent-1"),
+    groups = renderings.group_versions(
+        workloads, [Cell(distro="upstream", version=f"v1.{minor}.0") for minor in (36, 37)]
+    )
+    assert [(cell.minor, make_pod_name(own)) for [cell], [own] in groups] == [
+        (36, "range-pod-absent-1"),
+        (37, "range-pod-absent-1"),
     ]
 
 

@@ -1,0 +1,93 @@
+"""Look up what the API servers have said about a workload, so that the pods need not ask again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell
+from lab.experiment import Experiment
+from lab.experiment.cases import OwnerRejection
+from lab.kubernetes.replies import Cause
+from lab.manifest.owners import is_partial
+from lab.manifest.pods import make_pod_name
+from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload
+from lab.tools.check.answers import Answer, Outcome
+from lab.tools.check.parts import get_name, name_derived
+from lab.tools.check.planning import Submission
+from lab.tools.inputs.scope import cite
+
+_VALIDATION = (Outcome.JUDGED, Outcome.NOT_VALIDATED)
+
+
+class VersionAnswers:
+    """The answers of one version, by the content of their objects."""
+
+    def __init__(self, submissions: Sequence[Submission], answers: Mapping[str, Answer]) -> None:
+        self._answers = answers
+        self._by_title = group_pairs(((entry.obj["kind"], get_name(entry.obj)), entry) for entry in submissions)
+
+    def _find_key(self, obj: Object, *, is_rendered: bool = False) -> str:
+        """A chart can put random values into each rendering. Its first one has the default values."""
+        namesakes = self._by_title.get((obj.get("kind"), get_name(obj)), [])
+        equal = [entry for entry in namesakes if entry.obj == obj]
+        candidates = equal or (namesakes if is_rendered else [])
+        return candidates[0].key if candidates else ""
+
+    def _find_workload_key(self, workload: Workload) -> str:
+        return self._find_key(workload.owner, is_rendered=workload.item.text is None)
+
+    def find_rejection(self, workload: Workload) -> OwnerRejection | None:
+        """Return why a workload is rejected. Its pod runs in a namespace of the lab, so its own does not count."""
+        answer = self._answers.get(self._find_workload_key(workload))
+        if answer is None or answer.outcome not in _VALIDATION:
+            return None
+        reasons = [cause.text for cause in answer.causes if cause.field != "metadata.namespace"]
+        is_served = answer.status is not None
+        return OwnerRejection(reasons, spares_pod=is_served and is_partial(workload.owner)) if reasons else None
+
+    def find_class(self, workload: Workload) -> str | None:
+        """Return the class of a workload's pod."""
+        key = self._find_workload_key(workload)
+        answer = self._answers.get(key if workload.is_pod else name_derived(key, "pod"))
+        return answer.qos if answer else None
+
+    def is_invalid(self, obj: Object) -> bool:
+        """Return whether a node could not create an object. It keeps only the name of its metadata."""
+        answer = self._answers.get(self._find_key(obj))
+        return answer is not None and answer.outcome in _VALIDATION and any(map(_is_kept, answer.causes))
+
+    def hand_over(self, cell: Cell, experiment: Experiment, workloads: Sequence[Workload]) -> None:
+        """Tell the stages of an experiment which workloads this version rejects."""
+        for workload in workloads:
+            case = experiment.cases[make_pod_name(workload)]
+            if case.owner and (rejection := self.find_rejection(workload)):
+                case.rejections[cell.version] = rejection
+
+
+def _is_kept(cause: Cause) -> bool:
+    return cause.field == "metadata.name" or not cause.field.startswith("metadata.")
+
+
+class Judged:
+    """The answers of every version that has given any."""
+
+    def __init__(self, cells: Sequence[Cell], by_version: Mapping[Cell, VersionAnswers]) -> None:
+        self.cells = cells
+        self.by_version = by_version
+
+    def list_classes(self, workload: Workload) -> dict[Cell, str]:
+        """Return the class of a workload's pod on each version that admits it."""
+        classes = {cell: answers.find_class(workload) for cell, answers in self.by_version.items()}
+        return {cell: qos for cell, qos in classes.items() if qos}
+
+    def is_rejected(self, workload: Workload) -> bool:
+        """Return whether a version has said what is wrong with a workload."""
+        return any(answers.find_rejection(workload) for answers in self.by_version.values())
+
+    def find_invalid_context(self, workload: Workload) -> str:
+        """Name an object that must exist before a workload's pod, and that a version rejects."""
+        for obj in workload.get_context(*NAMESPACED_KINDS, *CLUSTER_KINDS):
+            if any(answers.is_invalid(obj) for answers in self.by_version.values()):
+                return cite(obj)
+        return ""

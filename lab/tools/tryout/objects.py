@@ -1,0 +1,53 @@
+"""The first answer of `lab try`: the verdict of the API servers on the objects."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from lab.core.files import write_atomically
+from lab.core.model import Cell
+from lab.runner.plan import new_run_id
+from lab.terminal import console
+from lab.tools.check import output
+from lab.tools.check.answers import format_answers
+from lab.tools.check.results import Exchange
+from lab.tools.check.servers import Servers
+from lab.tools.check.verdict import Verdict
+from lab.tools.tryout import classes
+from lab.tools.tryout.judged import Judged, VersionAnswers
+from lab.tools.tryout.reading import TryInput
+from lab.tools.tryout.trial import Trial
+
+RAW_FOLDER = "_objects"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checked:
+    """The verdict, and the same answers for looking up a workload."""
+
+    verdict: Verdict
+    judged: Judged
+
+
+def ask_locally(trial: Trial, source: TryInput) -> dict[Cell, Exchange]:
+    """Ask the API servers that `lab check` asks."""
+    return Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say).ask(trial.cells, source.objects)
+
+
+def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
+    """Reach the verdict, print it and store the answers. Raise UsageError if there was nothing to answer for."""
+    verdict = Verdict.reach(trial.cells, exchanges)
+    if not source.workloads:
+        if not verdict.measure_coverage().total:
+            source.require_anything()
+        verdict.require_objects(source.walker.listing.name, trial.flags.namespace)
+    if trial.flags.gates:
+        console.show(f"With {', '.join(trial.flags.gates)}:")
+    output.show_opening(classes.drop_all(verdict), source.walker.exclusions)
+    if trial.flags.results:
+        run = trial.flags.results / RAW_FOLDER / new_run_id()
+        for cell, exchange in exchanges.items():
+            write_atomically(run / f"{cell.name}.jsonl", format_answers(exchange.answers))
+    by_version = {cell: VersionAnswers(own.questions.submissions, own.answers) for cell, own in exchanges.items()}
+    return Checked(verdict=verdict, judged=Judged(trial.cells, by_version))

@@ -1,0 +1,121 @@
+"""Plan the nodes for the pods of `lab try`."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from lab.core.model import EXIT_UNKNOWN, JSON, Cell, LabError
+from lab.experiment import Experiment
+from lab.manifest.workloads import Workload
+from lab.rules.validation import find_validation_errors
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan, new_run_id
+from lab.runner.schedule import set_parallel
+from lab.runner.validation import validate
+from lab.stages.common.contract import Options, Stage
+from lab.tools.tryout import adhoc, renderings, sizing
+from lab.tools.tryout.judged import Judged
+from lab.tools.tryout.networks import keep_networks
+from lab.tools.tryout.trial import Trial
+from lab.tools.tryout.unmeasured import Unmeasured
+
+USED_MIB = 1000
+"""The host memory that a node uses while its pods are idle."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Group:
+    """The versions that run the same workloads. A chart can render other pods for each version."""
+
+    workloads: Sequence[Workload]
+    plan: Plan
+    lab: Lab
+    stage_names: tuple[str, ...] = ()
+    """Those of its mode."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodPlan:
+    """Where each workload goes."""
+
+    groups: Sequence[Group]
+    invalid: Sequence[Workload]
+    """No version accepts these, so they need no node."""
+    unmeasured: Sequence[Unmeasured]
+
+
+def list_errors(workload: Workload) -> list[str]:
+    """Return what makes a pod invalid on every version."""
+    return [*workload.errors, *find_validation_errors(workload.spec)]
+
+
+def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folders: ExitStack) -> PodPlan:
+    """Return the plan. A problem with some pods leaves those unmeasured."""
+    invalid = []
+    unmeasured = []
+    runnable = []
+    for workload in workloads:
+        if list_errors(workload):
+            invalid.append(workload)
+        elif name := judged.find_invalid_context(workload):
+            unmeasured.append(Unmeasured(workload, f"the API server rejects {name}", EXIT_UNKNOWN))
+        else:
+            runnable.append(workload)
+    groups = []
+    for cells, own in renderings.group_versions(runnable, trial.cells):
+        try:
+            if own:
+                groups.append(_plan_group(trial, cells, own, _make_folder(folders)))
+        except LabError as error:
+            unmeasured += [Unmeasured(workload, str(error), error.exit_code, cells) for workload in own]
+    return PodPlan(groups=groups, invalid=invalid, unmeasured=unmeasured)
+
+
+def plan_without_pods(trial: Trial, cells: tuple[Cell, ...], folders: ExitStack) -> Group:
+    """Return a group that has no stage yet, for remote nodes that only judge the objects."""
+    folder = _make_folder(folders)
+    lab = trial.nodes.make_lab(Experiment.from_cases(folder, {}, {}), folder)
+    return Group(workloads=(), plan=set_parallel(_build_plan(cells, (), keeps=False), lab, None), lab=lab)
+
+
+def _make_folder(folders: ExitStack) -> Path:
+    return Path(folders.enter_context(tempfile.TemporaryDirectory(prefix="lab-try-")))
+
+
+def _plan_group(trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload], folder: Path) -> Group:
+    mode = trial.mode
+    experiment = adhoc.build_experiment(workloads, folder, **_build_tables(trial))
+    if trial.provider.is_local:
+        experiment = keep_networks(experiment, is_kept=mode.keeps)
+    experiment, kept_images = adhoc.add_archives(experiment, mode.archives, keep=mode.keeps)
+    most_cpus = trial.find_cpu_limit()
+    needs = mode.measure_needs(experiment, workloads, most_cpus)
+    experiment = sizing.fit_node(experiment, workloads, trial.chosen_size, most_cpus, needs)
+    if not trial.chosen_size.memory_mib:
+        experiment = mode.enlarge(experiment, workloads)
+    lab = trial.nodes.make_lab(experiment, trial.flags.results or folder)
+    stages = tuple(map(_mark_verdict, mode.list_stages(workloads)))
+    plan = replace(_build_plan(cells, stages, keeps=mode.keeps), kept_images=kept_images)
+    plan = set_parallel(plan, lab, None, USED_MIB + needs.memory_mib)
+    validate(plan, lab)
+    return Group(workloads=workloads, plan=plan, lab=lab, stage_names=tuple(stage.name for stage in stages))
+
+
+def _build_tables(trial: Trial) -> dict[str, JSON]:
+    tables = trial.mode.build_tables(trial.chosen_size)
+    return tables | {"node": {**tables["node"], "kernel_parameters": list(trial.flags.kernel_parameters)}}
+
+
+def _mark_verdict(stage: Stage) -> Stage:
+    """Say in the stamp that the stage takes the verdict on a workload from the check, and does not submit it."""
+    return replace(stage, params=lambda options: {**stage.params(options), "workloads_judged_by": "check"})
+
+
+def _build_plan(cells: tuple[Cell, ...], stages: tuple[Stage, ...], *, keeps: bool) -> Plan:
+    options = Options(quick=True, reps=1)
+    keep = "always" if keeps else "never"
+    return Plan(run_id=new_run_id(), cells=cells, stages=stages, options=options, seed=0, keep=keep)

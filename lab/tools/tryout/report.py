@@ -1,0 +1,108 @@
+"""Print the answer about the pods, and decide the exit code and the document of `lab try`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from lab.core.model import EXIT_FALSIFIED, EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_USAGE, JSON, combine_exit_codes
+from lab.core.texts import printable
+from lab.manifest.pods import make_pod_name
+from lab.results.reading import Reading
+from lab.terminal import console
+from lab.tools.common.accounting import show_unevaluated
+from lab.tools.common.unevaluated import ABOUT_PODS
+from lab.tools.tryout import adhoc, classes, namespaces, strict, unmeasured
+from lab.tools.tryout.document import build_document
+from lab.tools.tryout.modes import Shown
+from lab.tools.tryout.objects import Checked
+from lab.tools.tryout.output import pod_changes as changes_output
+from lab.tools.tryout.output.titles import choose_titles
+from lab.tools.tryout.planning import PodPlan, list_errors
+from lab.tools.tryout.pod_changes import Measured, PodChanges, compare_versions
+from lab.tools.tryout.reading import TryInput
+from lab.tools.tryout.run import Ran
+from lab.tools.tryout.trial import Trial
+
+
+class Report(NamedTuple):
+    """What ``--json`` prints, and the exit code."""
+
+    document: JSON
+    code: int
+
+
+def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, results: Sequence[Ran]) -> Report:
+    """Print what the nodes add to the verdict, and which pods they have not measured."""
+    runs = [run for ran in results for run in _list_runs(ran)]
+    titles = {name: title for ran in results for name, title in choose_titles(ran.group.workloads).items()}
+    changes = compare_versions(runs, titles, classes.drop_all(checked.verdict).comparisons)
+    verdict = classes.drop_measured(checked.verdict, changes)
+    missing = [*source.unmeasured, *plan.unmeasured, *(pod for ran in results for pod in ran.list_unmeasured())]
+
+    errors = [pod.reason for pod in plan.unmeasured if pod.code == EXIT_USAGE]
+    errors += [str(ran.error) for ran in results if ran.error]
+    for message in dict.fromkeys(errors):
+        console.print_error(message)
+    _show_invalid(plan, checked)
+    changes_output.show(changes)
+    changes_output.show_classes(verdict)
+    codes = [code for ran in results for code in _show_group(trial, ran, changes)]
+    unmeasured.show(missing, checked.judged)
+    show_unevaluated(entry for entry in source.walker.unevaluated if entry.reason in ABOUT_PODS)
+    failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
+    fails = trial.flags.strict and bool(failures)
+    if fails:
+        console.show(f"\n--strict fails: {', '.join(failures)}.", "bold red")
+
+    codes += [pod.code for pod in missing]
+    if plan.invalid:
+        codes.append(trial.mode.rejection_code)
+    if verdict.unanswered:
+        codes.append(EXIT_NODE)
+    if source.has_errors:
+        codes.append(EXIT_USAGE)
+    not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in missing]
+    return Report(build_document(verdict, changes, failures, not_measured), choose_exit_code(codes, fails=fails))
+
+
+def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
+    """Return the most severe code. What costs money always wins, and a gate that ``fails`` is no invalid input."""
+    if EXIT_LEFT_BEHIND in codes:
+        return EXIT_LEFT_BEHIND
+    if fails:
+        codes = [EXIT_FALSIFIED, *(code for code in codes if code != EXIT_USAGE)]
+    return combine_exit_codes(codes)
+
+
+def _list_runs(ran: Ran) -> list[Measured]:
+    workloads = {make_pod_name(workload): workload for workload in ran.group.workloads}
+    first_stage = next(iter(ran.select_usable().values()), [])
+    return [Measured(reading=reading, workloads=workloads) for reading in first_stage]
+
+
+def _show_invalid(plan: PodPlan, checked: Checked) -> None:
+    """Name the pods that need no node, unless the API servers have said why."""
+    for workload in plan.invalid:
+        if not checked.judged.is_rejected(workload):
+            console.show(
+                f"{printable(workload.origin)}\nRejected: {printable('; '.join(list_errors(workload)))}.", "red"
+            )
+
+
+def _show_group(trial: Trial, ran: Ran, changes: Sequence[PodChanges]) -> list[int]:
+    """Have the mode print the pods of a group. Return the exit codes of its nodes and of its answer."""
+
+    def gather(readings: Mapping[str, Sequence[Reading]]) -> Shown:
+        workloads = namespaces.merge_warnings(adhoc.add_namespace_warnings(ran.group.workloads))
+        titles = choose_titles(workloads)
+        is_stored = trial.flags.results is not None
+        return Shown(workloads=workloads, titles=titles, readings=readings, changes=changes, is_stored=is_stored)
+
+    if ran.error and ran.group.workloads:
+        trial.mode.show_unfinished(gather(ran.stored), ran.error)
+    if not _list_runs(ran):
+        return [ran.code]
+    if ran.group.plan.cells != trial.cells:
+        console.show(f"\nRendered for {', '.join(cell.version for cell in ran.group.plan.cells)}:", "bold")
+    return [ran.code, trial.mode.show(gather(ran.select_usable()))]

@@ -1,0 +1,82 @@
+"""The steps of `lab try`: choose the mode, read, check the objects, run the pods, and report."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from contextlib import ExitStack, nullcontext, redirect_stdout
+
+from lab.core.model import EXIT_UNKNOWN, Interrupted, LabError, NodeError
+from lab.terminal import console
+from lab.tools.tryout import objects, remote_check
+from lab.tools.tryout.choice import choose_mode
+from lab.tools.tryout.judged import Judged
+from lab.tools.tryout.live import Live
+from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
+from lab.tools.tryout.reading import TryInput, read
+from lab.tools.tryout.report import Report, choose_exit_code, report
+from lab.tools.tryout.request import Nodes, TryFlags
+from lab.tools.tryout.run import run_groups
+from lab.tools.tryout.trial import Trial, set_up
+
+OnKept = Callable[[str], None]
+
+
+def try_input(flags: TryFlags, nodes: Nodes) -> int:
+    """Print the answer, and return the exit code. :mod:`lab.tools.tryout.modes` has what each mode runs and prints."""
+    mode = choose_mode(flags)
+    if isinstance(mode, Live):
+        return mode.run(flags)
+    trial = set_up(flags, mode, nodes)
+    kept: list[str] = []
+    with console.closing_lines(kept, to_stderr=flags.as_json), ExitStack() as folders:
+        with redirect_stdout(sys.stderr) if flags.as_json else nullcontext():
+            source = read(trial)
+            needs_remote_check = source.objects.has_objects and not trial.provider.is_local
+            steps = _check_on_the_nodes if needs_remote_check else _check_first
+            document, code = steps(trial, source, folders, kept.append)
+        if flags.as_json:
+            console.show_json(document)
+    return code
+
+
+def _check_first(trial: Trial, source: TryInput, folders: ExitStack, on_kept: OnKept) -> Report:
+    """The API servers run without a node, so their verdict is printed before anything can happen to the pods."""
+    checked = objects.conclude(trial, source, objects.ask_locally(trial, source))
+    plan = plan_pods(trial, source.workloads, checked.judged, folders)
+    for group in plan.groups:
+        for cell, answers in checked.judged.by_version.items():
+            answers.hand_over(cell, group.lab.experiment, group.workloads)
+    results = run_groups(plan.groups, on_kept)
+    return report(trial, source, checked, plan, results)
+
+
+def _check_on_the_nodes(trial: Trial, source: TryInput, folders: ExitStack, on_kept: OnKept) -> Report:
+    """Each version gets one remote node, which judges the objects and then runs the pods."""
+    plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)
+    _require_plan(plan)
+    groups = list(plan.groups)
+    with_pods = {cell for group in groups for cell in group.plan.cells}
+    if others := tuple(cell for cell in trial.cells if cell not in with_pods):
+        groups.append(plan_without_pods(trial, others, folders))
+    results = run_groups([remote_check.add_stage(group, source.objects) for group in groups], on_kept)
+    codes = [ran.code for ran in results]
+    try:
+        exchanges = remote_check.read_exchanges(results, source.objects)
+        if not exchanges:
+            errors = [ran.error for ran in results if ran.error]
+            raise errors[0] if errors else NodeError("no API server has answered; see the errors above")
+        checked = objects.conclude(trial, source, exchanges)
+    except (LabError, Interrupted) as error:
+        error.exit_code = choose_exit_code([error.exit_code, *codes])
+        raise
+    return report(trial, source, checked, plan, results)
+
+
+def _require_plan(plan: PodPlan) -> None:
+    """Rent nothing if the plan has a problem that the user can correct."""
+    for pod in plan.unmeasured:
+        if pod.code != EXIT_UNKNOWN:
+            error = LabError(pod.reason)
+            error.exit_code = pod.code
+            raise error

@@ -1,0 +1,59 @@
+"""Which mode the flags of `lab try` select, and what each mode runs."""
+
+import pytest
+
+from lab.core.model import UsageError
+from lab.tools.tryout import modes
+from lab.tools.tryout.choice import choose_mode
+from lab.tools.tryout.live import Live
+from lab.tools.tryout.request import TryFlags
+from lab.tools.tryout.sizing import Size
+
+
+def choose(**flags):
+    return choose_mode(TryFlags(paths=["."], **flags))
+
+
+@pytest.mark.parametrize(
+    ("flags", "mode", "stages", "needs_pods"),
+    [
+        ({}, modes.Cgroups, ["kernel"], False),
+        ({"keep": True}, modes.Cgroups, ["kernel"], True),
+        ({"cpu": True}, modes.Cpu, ["kernel", "cpu"], True),
+        ({"real_images": True}, modes.SettlingWatch, ["watch"], True),
+        ({"real_images": True, "duration_s": 5}, modes.FixedWatch, ["watch"], True),
+        ({"real_images": True, "duration_s": 5, "keep": True}, modes.KeptWatch, ["watch"], True),
+        ({"real_images": True, "keep": True, "find_limit": True}, modes.LimitSearch, ["watch"], True),
+    ],
+)
+def test_the_flags_select_one_mode(flags, mode, stages, needs_pods):
+    chosen = choose(**flags)
+    assert type(chosen) is mode
+    assert [stage.name for stage in chosen.list_stages([])] == stages
+    assert (chosen.needs_pods, chosen.keeps) == (needs_pods, "keep" in flags)
+
+
+def test_live_gets_the_flags_of_kubectl():
+    assert choose(live=True, context="prod") == Live(kubectl_flags=["--context=prod"])
+
+
+@pytest.mark.parametrize("flags", [{}, {"duration_s": 5}, {"keep": True}, {"find_limit": True}])
+def test_every_watch_measures_volumes_more_often(flags):
+    assert choose(real_images=True, **flags).build_tables(Size())["kubelet"]["volumeStatsAggPeriod"] == "3s"
+
+
+@pytest.mark.parametrize(
+    ("flags", "words"),
+    [
+        ({"live": True, "strict": True, "provider_flags": ["--host"]}, "remove --strict, --host"),
+        ({"context": "prod"}, "only --live uses your cluster"),
+        ({"find_limit": True}, "only --real-images runs your images"),
+        ({"real_images": True, "cpu": True}, "busy loop"),
+        ({"image_archives": ["a:1=a.tar"]}, "only --real-images and --keep"),
+        ({"keep": True, "image_archives": ["a.tar"]}, "is not REFERENCE=ARCHIVE"),
+        ({"keep": True, "image_archives": ["a:1=a.tar", "a:1=b.tar"]}, "twice"),
+    ],
+)
+def test_flags_that_contradict_each_other_are_refused(flags, words):
+    with pytest.raises(UsageError, match=words):
+        choose(**flags)
