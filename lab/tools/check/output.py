@@ -32,7 +32,7 @@ _ON_BOTH = {Effect.REJECTED: "Rejected by both versions", Effect.WARNED: "Warnin
 
 def show_verdict(verdict: Verdict, exclusions: Exclusions) -> None:
     """Print the answer of `lab check`. Its last line is the verdict with its coverage."""
-    gaps = list(_list_gaps(verdict.results, "the check", _find_largest_gap(verdict)))
+    gaps = list(_list_gaps(verdict.results, "lab check", "the check", _find_largest_gap(verdict)))
     remarks = list(_list_remarks(verdict, exclusions))
     if classes := _count_classes(verdict):
         remarks.append(f"Pods on {verdict.versions[-1].label}: {classes}. {ABOUT_NODES}")
@@ -42,7 +42,7 @@ def show_verdict(verdict: Verdict, exclusions: Exclusions) -> None:
 
 def show_opening(verdict: Verdict, exclusions: Exclusions) -> None:
     """Print the same findings as the first part of `lab try`."""
-    gaps = list(_list_gaps(verdict.results, "--strict", None))
+    gaps = list(_list_gaps(verdict.results, "lab try", "--strict", None))
     _show_findings(verdict, exclusions, gaps, list(_list_remarks(verdict, exclusions)))
 
 
@@ -77,7 +77,7 @@ def write_last_line(verdict: Verdict) -> str:
     if largest is None:
         return text
     members = [result for result in verdict.results if result.gap is largest]
-    return f"{text} For {_count_nouns(members)}, {WORDS[largest].remedy}"
+    return f"{text} For {_count_nouns(members)}, {WORDS[largest].advise('lab check')}"
 
 
 def _name_activity(verdict: Verdict) -> str:
@@ -143,7 +143,7 @@ def _lay_out(comparison: Comparison) -> list[Line]:
     return lines
 
 
-def _list_gaps(results: Sequence[Result], gate: str, largest: Gap | None) -> Iterator[Line]:
+def _list_gaps(results: Sequence[Result], program: str, gate: str, largest: Gap | None) -> Iterator[Line]:
     """Name every part that fails the check, with its cause. Count the others, unless they are few."""
     groups = group_pairs((result.gap, result) for result in results if result.gap)
     for fails, heading in ((True, f"Not judged, which fails {gate}"), (False, "Not judged")):
@@ -153,7 +153,8 @@ def _list_gaps(results: Sequence[Result], gate: str, largest: Gap | None) -> Ite
         for gap in gaps:
             members = groups[gap]
             words = WORDS[gap]
-            remedy = f" {words.remedy[0].upper()}{words.remedy[1:]}" if words.remedy and gap is not largest else ""
+            advice = words.advise(program)
+            remedy = f" {advice[0].upper()}{advice[1:]}" if advice and gap is not largest else ""
             if fails or console.is_verbose():
                 yield Line(f"Because {words.reason}.{remedy}", 1)
                 yield from (Line(_describe(result), 2) for result in members)

@@ -14,8 +14,12 @@ class Words(NamedTuple):
     counted: tuple[str, str] = ("was not judged", "were not judged")
     remedy: str = ""
 
+    def advise(self, program: str) -> str:
+        """Return the remedy for the user of a command, such as ``lab check``."""
+        return self.remedy.format(program=program)
 
-_PIPE = "| lab check -"
+
+_PIPE = "| {program} -"
 WORDS = {
     Gap.UNREADABLE: Words("the file cannot be read"),
     Gap.TEMPLATE: Words("the file is a template", remedy=f"pass the rendered manifests: COMMAND {_PIPE}"),
@@ -55,7 +59,9 @@ WORDS = {
     ),
     Gap.COMPONENT: Words("no kustomization of the input includes the component"),
     Gap.EMPTY: Words("it renders no object"),
-    Gap.VALUES_FAILED: Words("it does not render with these values alone", remedy="pass all values files with -f."),
+    Gap.VALUES_FAILED: Words(
+        "it does not render with these values alone", remedy="pass all values files to `lab check` with -f."
+    ),
     Gap.VALUES_UNUSED: Words("it lies beside no chart", remedy="name the chart: lab check CHART -f FILE"),
     Gap.RELEASE: Words("a controller renders its chart", remedy=f"export each: helm get manifest RELEASE {_PIPE}"),
     Gap.GIT_SOURCE: Words(

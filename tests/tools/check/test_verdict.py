@@ -289,3 +289,9 @@ def test_stored_answers_are_read_as_they_were():
 
 def test_a_system_without_the_binaries_is_refused_at_once(tmp_path):
     assert "only for Linux on x86-64" in run_lab("mac", "check", tmp_path / "missing", code=2)
+
+
+@pytest.mark.parametrize("command", ["check", "try"])
+def test_the_advice_names_the_command_that_was_run(check, command):
+    _, text, _ = check({"a.yaml": gauge(), "main.jsonnet": "{}"}, command=command, a=(ACCEPTED,))
+    assert f"COMMAND | lab {command} -" in text
