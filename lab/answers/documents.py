@@ -64,8 +64,8 @@ class Answers:
 
 _NO_SETTINGS = ("apiVersion", "kind", "providerID")
 """The kubelet's configuration names its own type since 1.36, and can name the machine."""
-_SNAPSHOT = re.compile(r"((?P<number>\d+)-)?(?P<kind>pods|node|configz|events|answer)(-.+)?\.json")
-"""Such as ``pods.json``, ``3-pods.json``, ``pods-2.json`` and ``1-node-after.json``."""
+_SNAPSHOT = re.compile(r"((?P<number>\d+)-|(?P<turn>turn-\d+-))?(?P<kind>pods|node|configz|events|answer)(-.+)?\.json")
+"""Such as ``pods.json``, ``3-pods.json``, ``turn-2-pods.json``, ``pods-2.json`` and ``1-node-after.json``."""
 
 
 def read_answers(raw: Raw) -> Answers:
@@ -114,6 +114,9 @@ def _read_file(file: str, text: str, steps: Mapping[str, str]) -> Iterator[tuple
 
 
 def _name_moment(snapshot: re.Match[str], steps: Mapping[str, str]) -> str:
+    """A pod runs in only one turn, so all turns of `lab try` count as the same moment."""
+    if snapshot["turn"]:
+        return ""
     if step := steps.get(snapshot["number"]):
         return step
     return "" if snapshot[0] == f"{snapshot['kind']}.json" else snapshot[0].removesuffix(".json")

@@ -21,8 +21,8 @@ from lab.observe.node import (
     ObservedPod,
     compare_with_expected,
     list_mismatches,
-    parse_snapshot,
 )
+from lab.observe.turns import parse_turns
 from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import displacement, inside
@@ -199,7 +199,7 @@ STAGE = Stage(
     manifests=manifests,
     seconds=estimate_seconds,
     collect=collect,
-    parse=parse_snapshot,
+    parse=parse_turns,
     record=RECORD,
     tables=tables,
     notes=notes,
@@ -211,6 +211,11 @@ def collect_for_try(ctx: StageContext) -> None:
     with displacement.prevent(ctx.cluster, ctx.experiment):
         ctx.wait_healthy(allow_other_taints=True)
         failures = qos_class.measure_pods(ctx, "kernel")
+    save_failures(ctx, failures)
+
+
+def save_failures(ctx: StageContext, failures: Mapping[str, str]) -> None:
+    """Save why pods are not running, by name."""
     ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -12,7 +12,7 @@ from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
 from lab.stages.common import displacement, inside
-from lab.stages.common.context import POD_START_S, StageContext, describe_failures
+from lab.stages.common.context import POD_START_S, RunningPod, StageContext, describe_failures
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
 from lab.stages.common.pod_values import PODS
@@ -41,23 +41,30 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     ctx.apply_objects(stage)
     ctx.delete_other_pods(names)
     running, failures = ctx.start_pods(names)
+    save_snapshot(ctx, stage, names, running)
+    return failures
+
+
+def save_snapshot(
+    ctx: StageContext, stage: str, names: Sequence[str], running: Mapping[str, RunningPod], prefix: str = ""
+) -> None:
+    """Save the list of all pods and the cgroups of these, in files whose names start with ``prefix``."""
     if stage == "kernel":
         inside.wait_for_writes(ctx, POD_START_S)
     pod_list = ctx.kubectl.get_text("pods", "-A")
-    ctx.save("pods.json", pod_list)
+    ctx.save(f"{prefix}pods.json", pod_list)
     uids = {pod.uid for pod in running.values()}
     started = [pod for pod in parse_object(pod_list)["items"] if pod["metadata"]["uid"] in uids]
     displacement.check(ctx.cluster, ctx.experiment, started)
     if stage == "kernel":
-        inside.save(ctx, pod_list)
+        inside.save(ctx, pod_list, prefix)
     args = []
     for name in names:
         # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
         uid = running[name].uid if name in running else "none"
         args.append(f"{name}={uid}")
     result = ctx.script("pod_cgroups.py", *args, repeatable=True)
-    ctx.save("cgroups.jsonl", result.stdout)
-    return failures
+    ctx.save(f"{prefix}cgroups.jsonl", result.stdout)
 
 
 def do_classes_agree(node: NodeSnapshot) -> bool | None:

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 import yaml
 
+from lab.core.formatting import group_pairs
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
@@ -101,6 +102,8 @@ class StageContext:
     applied: dict[str, set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case. All stages on a node share this."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
+    admitted: frozenset[str] = frozenset()
+    """The cases that have passed :meth:`admit_pods`. They are created without another dry run."""
 
     @property
     def host(self) -> Host:
@@ -171,8 +174,15 @@ class StageContext:
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
-        with self.try_quotas(cases):
+        with self.try_quotas([name for name in cases if name not in self.admitted]):
             return self.submit_pods(cases, **changes)
+
+    def admit_pods(self, cases: Sequence[str]) -> dict[str, str]:
+        """Do what :meth:`create_pods` does, except for creating the pods that would run."""
+        with self.try_quotas(cases):
+            ordered = quota_trial.sort_by_turn(cases, self.experiment)
+            reasons = {name: self._explain_refusal(name, {}) for name in ordered}
+        return {name: reason for name, reason in reasons.items() if reason}
 
     @contextmanager
     def try_quotas(self, cases: Sequence[str]) -> Iterator[None]:
@@ -193,14 +203,22 @@ class StageContext:
         missing = [name for name in cases if name in stale or name not in existing]
         failures = {}
         for name in quota_trial.sort_by_turn(missing, self.experiment):
+            if name not in self.admitted and (reason := self._explain_refusal(name, changes)):
+                failures[name] = reason
+                continue
             try:
-                if rejection := self._admit(name, changes):
-                    failures[name] = REJECTED + admission.format_rejection(rejection.stderr)
-                else:
-                    self._apply_pod(self.experiment.render(name, **changes))
-            except (admission.SubstitutionError, CommandError) as error:
+                self._apply_pod(self.experiment.render(name, **changes))
+            except CommandError as error:
                 failures[name] = str(error)
         return failures
+
+    def _explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
+        """Submit a pod for admission. Return why it must not be created, or an empty string."""
+        try:
+            rejection = self._admit(name, changes)
+        except (admission.SubstitutionError, CommandError) as error:
+            return str(error)
+        return REJECTED + admission.format_rejection(rejection.stderr) if rejection else ""
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
         """Return whether an earlier stage has left this pod with another load."""
@@ -229,7 +247,7 @@ class StageContext:
         failures, pods, stuck = self._create_and_wait(cases, changes)
         if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
             self.progress(f"memory pressure on the node kept {', '.join(displaced)} from running; trying again")
-            self._delete_cases(displaced)
+            self._delete_displaced(displaced)
             self.wait_healthy()
             failures, pods, stuck = self._create_and_wait(cases, changes)
             displacement.check(self.cluster, self.experiment, pods.values())
@@ -249,11 +267,19 @@ class StageContext:
         pods, stuck = self._wait_started([name for name in cases if name not in failures])
         return failures, pods, stuck
 
-    def _delete_cases(self, cases: Sequence[str]) -> None:
+    def _delete_displaced(self, cases: Sequence[str]) -> None:
         for name in cases:
             namespace = self.experiment.cases[name].namespace
             self.kubectl.request_deletion(namespace, [name])
             self.wait_deleted([name], namespace)
+
+    def delete_cases(self, cases: Sequence[str]) -> None:
+        """Delete the pods of these cases, in any namespace, and wait until they are gone."""
+        by_namespace = group_pairs((self.experiment.cases[name].namespace, name) for name in cases)
+        for namespace, names in by_namespace.items():
+            self.kill_pods(names, namespace)
+        for namespace, names in by_namespace.items():
+            self.wait_deleted(names, namespace)
 
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
@@ -372,11 +398,11 @@ class StageContext:
             self.kill_pods(names)
             self.wait_deleted(names)
 
-    def kill_pods(self, names: Sequence[str]) -> None:
+    def kill_pods(self, names: Sequence[str], namespace: str = NAMESPACE) -> None:
         """Start the deletion of pods that are no longer measured, without waiting for it."""
-        pods = [pod for name, pod in self.list_pods().items() if name in names]
+        pods = [pod for name, pod in self.list_pods(namespace).items() if name in names]
         uids = [pod["metadata"]["uid"].replace("-", "_") for pod in pods]
-        self.kubectl.request_deletion(NAMESPACE, names)
+        self.kubectl.request_deletion(namespace, names)
         argv = ("sh", "-c", KILL_PODS, "sh", *uids)
         self.host.run(Command(argv=argv, check=False, repeatable=True))
 
