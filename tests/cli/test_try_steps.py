@@ -132,3 +132,44 @@ def test_the_verdict_on_a_workload_goes_to_its_pod(try_files, monkeypatch):
 
 def test_a_droplet_that_is_left_wins_over_a_signal():
     assert choose_exit_code([130, 6, 5], fails=True) == 6
+
+
+def write_pod(name, cpus):
+    container = {"name": "app", "image": "app", "resources": {"requests": {"cpu": str(cpus)}}}
+    metadata = {"name": name, "namespace": "shop"}
+    return (
+        json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}})
+        + "\n"
+    )
+
+
+@pytest.fixture
+def planned(monkeypatch):
+    """The turns in the stamp and the CPUs of the node, for each plan. No node starts."""
+    plans = []
+
+    def record(plan, lab, on_kept):
+        plans.append((plan.stages[0].params(plan.options).get("turns"), lab.experiment.node.cpus))
+        raise NodeError("no node")
+
+    monkeypatch.setattr(run, "run_plan", record)
+    return plans
+
+
+@pytest.mark.parametrize(("cpus", "plan"), [((4, 4), (None, 8)), ((4, 4, 1), ([["a-1"], ["a-2"], ["a-3"]], 4))])
+def test_only_pods_that_do_not_fit_at_once_take_turns(try_files, planned, cpus, plan):
+    try_files(*(write_pod("a", own) for own in cpus))
+    assert planned == [plan]
+
+
+@pytest.mark.parametrize("flags", [[], ["--cpu"], ["--keep"]])
+def test_a_pod_that_fits_on_no_node_does_not_stop_the_others(try_files, planned, flags):
+    _, text, _ = try_files(write_pod("huge", 64), write_pod("small", 1), flags=flags)
+    assert "because the request is 64 CPUs, but without KVM a node has 8 at most Pod huge" in text
+    assert len(planned) == 1
+
+
+def test_a_pod_that_fits_on_no_node_has_its_class(try_files, planned):
+    code, _, document = try_files(write_pod("huge", 64))
+    [pod] = document["not_measured"]
+    assert (code, set(pod["classes"].values()), planned) == (3, {"Burstable"}, [])

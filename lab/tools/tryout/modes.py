@@ -39,6 +39,8 @@ class Shown:
     titles: Mapping[str, str]
     readings: Mapping[str, Sequence[Reading]]
     changes: Sequence[PodChanges] = ()
+    counted: Sequence[Workload] = ()
+    """The further workloads that the quotas have counted."""
     is_stored: bool = False
     """Whether the raw output stays after the command."""
 
@@ -68,6 +70,11 @@ class Mode(ABC):
     def prefers_one_version(self) -> bool:
         """Whether the default is the newest version alone."""
         return self.keeps or not self.compares
+
+    @property
+    def takes_turns(self) -> bool:
+        """Whether its pods need not run at the same time."""
+        return False
 
     def select(self, workloads: list[Workload]) -> list[Workload]:
         """Return the workloads to run, and name the others."""
@@ -108,13 +115,18 @@ class Cgroups(Mode):
         """See :class:`Mode`."""
         return self.keeps
 
+    @property
+    def takes_turns(self) -> bool:
+        """See :class:`Mode`."""
+        return not self.keeps
+
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
         """See :class:`Mode`."""
         return (kernel.TRY_STAGE,)
 
     def show(self, shown: Shown) -> int:
         """See :class:`Mode`."""
-        return cgroups.show(shown.workloads, shown.titles, shown.readings, shown.changes)
+        return cgroups.show(shown.workloads, shown.titles, shown.readings, shown.changes, shown.counted)
 
 
 class Cpu(Mode):

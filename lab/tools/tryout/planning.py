@@ -10,17 +10,20 @@ from pathlib import Path
 
 from lab.core.model import EXIT_UNKNOWN, JSON, Cell, LabError
 from lab.experiment import Experiment
+from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.rules.validation import find_validation_errors
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan, new_run_id
 from lab.runner.schedule import set_parallel
 from lab.runner.validation import validate
+from lab.stages import kernel_turns
 from lab.stages.common.contract import Options, Stage
 from lab.tools.tryout import adhoc, renderings, sizing
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.networks import keep_networks
 from lab.tools.tryout.trial import Trial
+from lab.tools.tryout.turns import plan_turns
 from lab.tools.tryout.unmeasured import Unmeasured
 
 USED_MIB = 1000
@@ -36,6 +39,13 @@ class Group:
     lab: Lab
     stage_names: tuple[str, ...] = ()
     """Those of its mode."""
+    counted: Sequence[Workload] = ()
+    """Their pods fit on no node, but their replicas count in the quotas of the others."""
+
+    @property
+    def submitted(self) -> list[Workload]:
+        """The workloads whose pods the API server of a node gets."""
+        return [*self.workloads, *self.counted]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,11 +77,16 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
             runnable.append(workload)
     groups = []
     for cells, own in renderings.group_versions(runnable, trial.cells):
+        too_large = _list_too_large(trial, cells, own)
+        unmeasured += too_large
+        left_out = {pod.workload.number for pod in too_large}
+        fitting = [workload for workload in own if workload.number not in left_out]
+        counted = [pod.workload for pod in too_large if trial.mode.takes_turns and _has_quota(pod.workload)]
         try:
-            if own:
-                groups.append(_plan_group(trial, cells, own, _make_folder(folders)))
+            if fitting:
+                groups.append(_plan_group(trial, cells, fitting, counted, _make_folder(folders)))
         except LabError as error:
-            unmeasured += [Unmeasured(workload, str(error), error.exit_code, cells) for workload in own]
+            unmeasured += [Unmeasured(workload, str(error), error.exit_code, cells) for workload in fitting]
     return PodPlan(groups=groups, invalid=invalid, unmeasured=unmeasured)
 
 
@@ -86,23 +101,48 @@ def _make_folder(folders: ExitStack) -> Path:
     return Path(folders.enter_context(tempfile.TemporaryDirectory(prefix="lab-try-")))
 
 
-def _plan_group(trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload], folder: Path) -> Group:
+def _has_quota(workload: Workload) -> bool:
+    return bool(workload.get_context("ResourceQuota"))
+
+
+def _list_too_large(trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload]) -> list[Unmeasured]:
+    most_cpus = trial.find_cpu_limit()
+    pods = []
+    for workload in workloads:
+        if reason := sizing.explain_too_large(workload, trial.chosen_size, most_cpus):
+            if _has_quota(workload) and not trial.mode.takes_turns:
+                reason += "; the quotas do not count such a pod"
+            pods.append(Unmeasured(workload, reason, EXIT_UNKNOWN, cells))
+    return pods
+
+
+def _plan_group(
+    trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload], counted: Sequence[Workload], folder: Path
+) -> Group:
     mode = trial.mode
-    experiment = adhoc.build_experiment(workloads, folder, **_build_tables(trial))
+    submitted = sorted([*workloads, *counted], key=lambda workload: workload.number) if counted else workloads
+    experiment = adhoc.build_experiment(submitted, folder, **_build_tables(trial))
     if trial.provider.is_local:
         experiment = keep_networks(experiment, is_kept=mode.keeps)
     experiment, kept_images = adhoc.add_archives(experiment, mode.archives, keep=mode.keeps)
     most_cpus = trial.find_cpu_limit()
     needs = mode.measure_needs(experiment, workloads, most_cpus)
-    experiment = sizing.fit_node(experiment, workloads, trial.chosen_size, most_cpus, needs)
+    turns = [list(workloads)]
+    if mode.takes_turns:
+        turns = plan_turns(workloads, trial.chosen_size, most_cpus, is_local=trial.provider.is_local)
+    experiment = sizing.fit_node(experiment, turns, trial.chosen_size, most_cpus, needs)
     if not trial.chosen_size.memory_mib:
         experiment = mode.enlarge(experiment, workloads)
     lab = trial.nodes.make_lab(experiment, trial.flags.results or folder)
-    stages = tuple(map(_mark_verdict, mode.list_stages(workloads)))
+    stages = mode.list_stages(workloads)
+    if len(turns) > 1 or counted:
+        stages = (kernel_turns.build_stage([list(map(make_pod_name, turn)) for turn in turns]),)
+    stages = tuple(map(_mark_verdict, stages))
     plan = replace(_build_plan(cells, stages, keeps=mode.keeps), kept_images=kept_images)
     plan = set_parallel(plan, lab, None, USED_MIB + needs.memory_mib)
     validate(plan, lab)
-    return Group(workloads=workloads, plan=plan, lab=lab, stage_names=tuple(stage.name for stage in stages))
+    stage_names = tuple(stage.name for stage in stages)
+    return Group(workloads=workloads, plan=plan, lab=lab, stage_names=stage_names, counted=counted)
 
 
 def _build_tables(trial: Trial) -> dict[str, JSON]:

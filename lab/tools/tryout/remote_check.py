@@ -32,7 +32,7 @@ VERSION = 2
 def add_stage(group: Group, source: Input) -> Group:
     """Return a group whose nodes first judge the objects. All but the charts is planned before a node costs money."""
     planned = dict.fromkeys(group.plan.cells, plan_questions(source).submissions)
-    collect = partial(_collect, planned, source, group.workloads)
+    collect = partial(_collect, planned, source, group.submitted)
     stage = replace(dry_run.STAGE, version=VERSION, validate=lambda setup: None, collect=collect)
     return replace(group, plan=replace(group.plan, stages=(stage, *group.plan.stages)))
 

@@ -96,8 +96,14 @@ def _show_group(trial: Trial, ran: Ran, changes: Sequence[PodChanges]) -> list[i
     def gather(readings: Mapping[str, Sequence[Reading]]) -> Shown:
         workloads = namespaces.merge_warnings(adhoc.add_namespace_warnings(ran.group.workloads))
         titles = choose_titles(workloads)
-        is_stored = trial.flags.results is not None
-        return Shown(workloads=workloads, titles=titles, readings=readings, changes=changes, is_stored=is_stored)
+        return Shown(
+            workloads=workloads,
+            titles=titles,
+            readings=readings,
+            changes=changes,
+            counted=ran.group.counted,
+            is_stored=trial.flags.results is not None,
+        )
 
     if ran.error and ran.group.workloads:
         trial.mode.show_unfinished(gather(ran.stored), ran.error)

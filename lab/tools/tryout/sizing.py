@@ -25,6 +25,7 @@ from lab.tools.rules.overhead import apply_overhead
 
 NODE_HEADROOM_MIB = 3072
 """Memory that a node needs besides its pods, including the eviction threshold of 2 GiB."""
+MEMORY_MARGIN = Fraction(11, 10)
 LEAST_NODE_MIB = 512
 MAX_OVERCOMMIT = 32
 """The largest ratio of node to host memory. A node allocates only what it uses, plus 1/64 for page metadata."""
@@ -41,16 +42,34 @@ ANY = Size()
 
 
 def fit_node(
-    experiment: Experiment, workloads: Sequence[Workload], chosen: Size, most_cpus: int | None, least: Size
+    experiment: Experiment, turns: Sequence[Sequence[Workload]], chosen: Size, most_cpus: int | None, least: Size
 ) -> Experiment:
-    """Return the experiment with a node for its pods. ``most_cpus`` is the maximum under User-Mode Linux."""
-    cpus, memory_mib = size_node(workloads, most_cpus, least, chosen)
-    pages = {} if most_cpus else count_huge_pages(workloads)
+    """Return the experiment with a node for each of its turns. ``most_cpus`` is the maximum under User-Mode Linux."""
+    cpus, memory_mib = find_largest([size_node(turn, most_cpus, least, chosen) for turn in turns])
+    pages: Counter[str] = Counter()
+    if not most_cpus:
+        for turn in turns:
+            pages |= Counter(count_huge_pages(turn))
     if not chosen.memory_mib:
         pages_bytes = sum(count * parse_memory_bytes(size) for size, count in pages.items())
         memory_mib += pages_bytes >> 20
-    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages)
+    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=dict(pages))
     return replace(experiment, node=node)
+
+
+def find_largest(sizes: Sequence[Size]) -> Size:
+    """Return the smallest size that covers each of these."""
+    return Size(max(size.cpus for size in sizes), max(size.memory_mib for size in sizes))
+
+
+def find_memory_limit() -> int:
+    """Return the most MiB that a node can have."""
+    return MAX_OVERCOMMIT * _read_host_mib()
+
+
+def estimate_allocatable_mib(memory_mib: int) -> Fraction:
+    """Return a lower bound for a node of ``--node-memory``: its kernel and the eviction threshold take the rest."""
+    return Fraction(memory_mib * 31, 32) - 200
 
 
 def check_chosen(chosen: Size, most_cpus: int | None) -> None:
@@ -58,7 +77,7 @@ def check_chosen(chosen: Size, most_cpus: int | None) -> None:
     errors = []
     if most_cpus is not None and chosen.cpus > most_cpus:
         errors.append(f"--node-cpus {chosen.cpus}: without KVM a node has {most_cpus} at most")
-    most_mib = MAX_OVERCOMMIT * _read_host_mib()
+    most_mib = find_memory_limit()
     if chosen.memory_mib and not LEAST_NODE_MIB <= chosen.memory_mib <= most_mib:
         limit = f"a node on this machine has from {LEAST_NODE_MIB}Mi to {most_mib >> 10}Gi"
         errors.append(f"--node-memory {chosen.memory_mib}Mi: {limit}")
@@ -69,28 +88,51 @@ def check_chosen(chosen: Size, most_cpus: int | None) -> None:
 def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
     """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
     check_chosen(chosen, most_cpus)
-    cpus = sum(_iter_requests(workloads, "cpu"))
-    requested_mib = sum(_iter_requests(workloads, "memory")) / MIB
+    size = _compute_size(workloads, most_cpus, least, chosen)
+    if excess := _explain_excess(workloads, size, most_cpus):
+        if len(workloads) == 1:
+            raise UsageError(f"{workloads[0].title} requests {excess}")
+        advice = "select fewer with -n or --exclude"
+        raise UsageError(f"{len(workloads)} pods together request {excess}: {advice}")
+    return size
+
+
+def explain_too_large(workload: Workload, chosen: Size, most_cpus: int | None) -> str:
+    """Return why no node can have the size that a pod needs, or an empty string."""
+    size = _compute_size([workload], most_cpus, ANY, chosen)
+    excess = _explain_excess([workload], size, most_cpus)
+    return f"the request is {excess}" if excess else ""
+
+
+def sum_requests(workloads: Sequence[Workload]) -> tuple[Fraction, Fraction]:
+    """Return the CPUs and the MiB that one pod of each workload requests."""
+    cpus = sum(_iter_requests(workloads, "cpu"), Fraction(0))
+    memory = sum(_iter_requests(workloads, "memory"), Fraction(0))
+    return cpus, memory / MIB
+
+
+def measure_storage_mib(workload: Workload) -> Fraction:
+    """Return the ephemeral storage that a pod requests."""
+    return sum(_iter_requests([workload], "ephemeral-storage"), Fraction(0)) / MIB
+
+
+def _compute_size(workloads: Sequence[Workload], most_cpus: int | None, least: Size, chosen: Size) -> Size:
+    cpus, requested_mib = sum_requests(workloads)
     # Under User-Mode Linux, lock contention makes a second CPU a net loss.
     default_cpus = 2 if most_cpus is None else 1
     vcpus = chosen.cpus or max(default_cpus, math.ceil(cpus), least.cpus)
-    pods_mib = max(math.ceil(requested_mib * 11 / 10), least.memory_mib)
-    memory_mib = chosen.memory_mib or max(4096, pods_mib + NODE_HEADROOM_MIB)
+    pods_mib = max(math.ceil(requested_mib * MEMORY_MARGIN), least.memory_mib)
+    return Size(vcpus, chosen.memory_mib or max(4096, pods_mib + NODE_HEADROOM_MIB))
 
-    if len(workloads) > 1:
-        subject = f"{len(workloads)} pods together request"
-    else:
-        subject = f"{workloads[0].title} requests"
-    advice = "lower the requests, or use `lab why`, which needs no node"
-    errors = []
-    if most_cpus is not None and vcpus > most_cpus:
-        errors.append(f"{subject} {float(cpus):g} CPUs, but without KVM a node has {most_cpus} at most: {advice}")
-    if memory_mib > MAX_OVERCOMMIT * _read_host_mib():
-        requested_gib = float(requested_mib / 1024)
-        errors.append(f"{subject} {requested_gib:g} GiB of memory, too much for a node here: {advice}")
-    if errors:
-        raise UsageError("\n".join(errors))
-    return Size(vcpus, memory_mib)
+
+def _explain_excess(workloads: Sequence[Workload], size: Size, most_cpus: int | None) -> str:
+    cpus, requested_mib = sum_requests(workloads)
+    clauses = []
+    if most_cpus is not None and size.cpus > most_cpus:
+        clauses.append(f"{float(cpus):g} CPUs, but without KVM a node has {most_cpus} at most")
+    if size.memory_mib > find_memory_limit():
+        clauses.append(f"{float(requested_mib / 1024):g} GiB of memory, too much for a node here")
+    return ", and ".join(clauses)
 
 
 def add_room_to_grow(experiment: Experiment, workloads: Sequence[Workload]) -> Experiment:

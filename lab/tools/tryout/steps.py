@@ -46,7 +46,7 @@ def _check_first(trial: Trial, source: TryInput, folders: ExitStack, on_kept: On
     plan = plan_pods(trial, source.workloads, checked.judged, folders)
     for group in plan.groups:
         for cell, answers in checked.judged.by_version.items():
-            answers.hand_over(cell, group.lab.experiment, group.workloads)
+            answers.hand_over(cell, group.lab.experiment, group.submitted)
     results = run_groups(plan.groups, on_kept)
     return report(trial, source, checked, plan, results)
 

@@ -9,6 +9,7 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.turns import count_turns
 from lab.results.reading import Reading
 from lab.stages.common.admission import read_admissions
 from lab.stages.cpu import steal
@@ -26,17 +27,20 @@ def show(
     titles: Mapping[str, str],
     readings: Mapping[str, Sequence[Reading]],
     changes: Sequence[PodChanges],
+    counted: Sequence[Workload] = (),
 ) -> int:
-    """Print the readings, which are grouped by stage. Return an exit code."""
+    """Print the readings, which are grouped by stage. Return an exit code. Only the quotas know the ``counted``."""
     runs = readings["kernel"]
     pods = read_pods(workloads, titles, runs)
     has_trees = show_pods(pods, changes)
     codes = [EXIT_UNKNOWN if pod.has_failed_to_start else EXIT_OK for pod in pods]
-    quotas.show(workloads, runs)
+    quotas.show([*workloads, *counted], runs)
     if "cpu" in readings:
         console.show("")
         codes.append(_show_cpu(workloads, readings["cpu"]))
     _show_substitutions(titles, runs)
+    if (turns := count_turns(runs[0].raw())) > 1:
+        console.show(f"The pods do not fit on one node together, so they ran on it in {turns} turns.", "dim")
     memory_class = runs[0].environment.must_agree["memory_class"]
     memory = float(memory_class.split()[0]) * MIB
     if has_trees:
@@ -83,7 +87,7 @@ def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) 
     by_title = {}
     for run in readings:
         for name, admission in read_admissions(run.raw()).items():
-            if admission.qos:
+            if admission.qos and name in titles:
                 by_title[titles[name]] = admission
     console.show("")
     substitutions.show(by_title)
