@@ -39,6 +39,8 @@ _KINDS_OF_FAILURE = frozenset(
 )
 """The other causes are an exit and its restarts, which depend on the moment at which the watch ends."""
 _ABOUT_THE_WHOLE = (Effect.REJECTED, Effect.ACCEPTED, Effect.WARNED)
+_REPORTED_RESOURCES = "status.resources."
+"""On 1.37, the fields below it come and go in the status of a steady pod, such as its ephemeral storage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,7 +134,8 @@ def _is_about_the_input(quantity: Quantity, pods: Mapping[str, Subject], is_watc
         return not is_watch and quantity.key[1] in pods
     if answer.request.source is Source.KUBELET:
         return True
-    is_momentary = answer.is_timed and (is_watch or answer.impact is Impact.REPORT)
+    is_timed = answer.is_timed or answer.path.startswith(_REPORTED_RESOURCES)
+    is_momentary = is_timed and (is_watch or answer.impact is Impact.REPORT)
     return quantity.key[1] in pods and answer.request.source is not Source.WORKLOAD and not is_momentary
 
 

@@ -79,6 +79,15 @@ def test_a_lower_class_fails():
     assert failures == ["1 pod with a lower class"]
 
 
+def test_ephemeral_storage_that_comes_and_goes_in_a_status_is_no_change():
+    def report_storage(statuses):
+        statuses["range-pod-absent"]["resources"]["requests"]["ephemeral-storage"] = "256Mi"
+
+    runs = (measure("v1.37.1", "range-pod-absent"), measure("v1.37.1", "range-pod-absent", edit=report_storage))
+    [changes], _ = compare(*runs)
+    assert list(changes.entries) == []
+
+
 def stop(statuses):
     statuses["range-pod-absent"]["phase"] = "Pending"
 
