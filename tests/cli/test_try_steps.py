@@ -65,8 +65,9 @@ def test_an_error_of_the_nodes_leaves_the_verdict_and_the_document(try_files, mo
     monkeypatch.setattr(run, "run_plan", fail_with(error))
     actual, text, document = try_files(write_policy(), WEB)
 
+    assert text.count(str(error)) == 1
     assert (
-        f"because {error} Deployment web (a.yaml:12): the API server makes it Burstable on v1.36.5 and v1.37.1" in text
+        "the error above Deployment web (a.yaml:12): the API server makes it Burstable on v1.36.5 and v1.37.1" in text
     )
     assert (actual, document["strict_failures"]) == (code, ["1 object newly rejected"])
     assert document["not_measured"] == [
@@ -107,6 +108,7 @@ def test_an_unreadable_pod_costs_no_other_object_and_can_be_excluded(try_files, 
     write_files({"b.yaml": f"{WEB}  containers: ["})
     code, text, _ = try_files(write_policy(), SETTINGS, flags=["b.yaml"])
     assert (code, "1 object is newly rejected" in text, "--exclude /b.yaml" in text) == (2, True, True)
+    assert "error: a file that may have a pod cannot be read" in text
     assert try_files(SETTINGS, flags=["b.yaml", "--exclude", "/b.yaml"])[0] == 0
 
 
@@ -173,3 +175,24 @@ def test_a_pod_that_fits_on_no_node_has_its_class(try_files, planned):
     code, _, document = try_files(write_pod("huge", 64))
     [pod] = document["not_measured"]
     assert (code, set(pod["classes"].values()), planned) == (3, {"Burstable"}, [])
+
+
+@pytest.mark.parametrize(("spec", "plans"), [("", 1), ("priorityClassName: old, ", 0)])
+def test_a_rejected_class_only_stops_the_pods_that_name_it(try_files, planned, spec, plans):
+    priority = write_object("PriorityClass", "old", "scheduling.k8s.io/v1", "value: 1")
+    try_files(priority, write_object("Pod", "web", "v1", f"spec: {{{spec}containers: [{{name: a, image: a}}]}}"))
+    assert len(planned) == plans
+
+
+def test_an_invalid_pod_is_among_those_that_were_not_measured(try_files):
+    resources = "resources: {limits: {memory: lots}}"
+    _, _, document = try_files(write_object("Pod", "a", "v1", f"spec: {{containers: [{{name: a, {resources}}}]}}"))
+    [pod] = document["not_measured"]
+    assert pod["reason"].startswith("it is invalid: ")
+
+
+def test_results_that_cannot_be_written_are_refused_before_a_server_starts(try_files, monkeypatch, capfd):
+    write_files({"a.yaml": WEB})
+    monkeypatch.setattr(Servers, "_ask_together", fail_with(AssertionError("a server was started")))
+    assert main(["try", "a.yaml", "--results", "a.yaml/results"]) == 2
+    assert "a.yaml" in capfd.readouterr().err

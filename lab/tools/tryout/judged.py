@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
@@ -18,6 +19,7 @@ from lab.tools.check.planning import Submission
 from lab.tools.inputs.scope import cite
 
 _VALIDATION = (Outcome.JUDGED, Outcome.NOT_VALIDATED)
+_CLASS_FIELDS = {"PriorityClass": "priorityClassName", "RuntimeClass": "runtimeClassName"}
 
 
 class VersionAnswers:
@@ -85,9 +87,17 @@ class Judged:
         """Return whether a version has said what is wrong with a workload."""
         return any(answers.find_rejection(workload) for answers in self.by_version.values())
 
+    def drop_unused_classes(self, workload: Workload) -> Workload:
+        """Return a workload without the rejected PriorityClasses and RuntimeClasses that its pod does not name."""
+        named = [(kind, workload.spec.get(key)) for kind, key in _CLASS_FIELDS.items()]
+        classes = workload.get_context(*CLUSTER_KINDS)
+        unused = [obj for obj in classes if self._is_invalid(obj) and (obj["kind"], get_name(obj)) not in named]
+        return replace(workload, context=tuple(obj for obj in workload.context if obj not in unused))
+
     def find_invalid_context(self, workload: Workload) -> str:
         """Name an object that must exist before a workload's pod, and that a version rejects."""
-        for obj in workload.get_context(*NAMESPACED_KINDS, *CLUSTER_KINDS):
-            if any(answers.is_invalid(obj) for answers in self.by_version.values()):
-                return cite(obj)
-        return ""
+        context = workload.get_context(*NAMESPACED_KINDS, *CLUSTER_KINDS)
+        return next((cite(obj) for obj in context if self._is_invalid(obj)), "")
+
+    def _is_invalid(self, obj: Object) -> bool:
+        return any(answers.is_invalid(obj) for answers in self.by_version.values())

@@ -68,7 +68,7 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
     invalid = []
     unmeasured = []
     runnable = []
-    for workload in workloads:
+    for workload in map(judged.drop_unused_classes, workloads):
         if list_errors(workload):
             invalid.append(workload)
         elif name := judged.find_invalid_context(workload):

@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from lab.core.model import EXIT_FALSIFIED, EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_USAGE, JSON, combine_exit_codes
+from lab.core.model import (
+    EXIT_FALSIFIED,
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_UNKNOWN,
+    EXIT_USAGE,
+    JSON,
+    combine_exit_codes,
+)
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.results.reading import Reading
@@ -23,6 +31,7 @@ from lab.tools.tryout.pod_changes import Measured, PodChanges, compare_versions
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.run import Ran
 from lab.tools.tryout.trial import Trial
+from lab.tools.tryout.unmeasured import Unmeasured
 
 
 class Report(NamedTuple):
@@ -40,15 +49,14 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     verdict = classes.drop_measured(checked.verdict, changes)
     missing = [*source.unmeasured, *plan.unmeasured, *(pod for ran in results for pod in ran.list_unmeasured())]
 
-    errors = [pod.reason for pod in plan.unmeasured if pod.code == EXIT_USAGE]
-    errors += [str(ran.error) for ran in results if ran.error]
-    for message in dict.fromkeys(errors):
-        console.print_error(message)
     _show_invalid(plan, checked)
     changes_output.show(changes)
     changes_output.show_classes(verdict)
     codes = [code for ran in results for code in _show_group(trial, ran, changes)]
-    unmeasured.show(missing, checked.judged)
+    errors = _list_errors(source, plan, results)
+    for message in errors:
+        console.print_error(message)
+    unmeasured.show(missing, checked.judged, errors)
     show_unevaluated(entry for entry in source.walker.unevaluated if entry.reason in ABOUT_PODS)
     failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
     fails = trial.flags.strict and bool(failures)
@@ -62,7 +70,8 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
         codes.append(EXIT_NODE)
     if source.has_errors:
         codes.append(EXIT_USAGE)
-    not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in missing]
+    invalid = [Unmeasured(own, f"it is invalid: {'; '.join(list_errors(own))}", EXIT_UNKNOWN) for own in plan.invalid]
+    not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in (*missing, *invalid)]
     return Report(build_document(verdict, changes, failures, not_measured), choose_exit_code(codes, fails=fails))
 
 
@@ -73,6 +82,14 @@ def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
     if fails:
         codes = [EXIT_FALSIFIED, *(code for code in codes if code != EXIT_USAGE)]
     return combine_exit_codes(codes)
+
+
+def _list_errors(source: TryInput, plan: PodPlan, results: Sequence[Ran]) -> list[str]:
+    errors = [pod.reason for pod in plan.unmeasured if pod.code == EXIT_USAGE]
+    errors += [str(ran.error) for ran in results if ran.error]
+    if source.has_errors:
+        errors.append("a file that may have a pod cannot be read: correct it, or leave it out with --exclude")
+    return list(dict.fromkeys(errors))
 
 
 def _list_runs(ran: Ran) -> list[Measured]:

@@ -23,7 +23,10 @@ OnKept = Callable[[str], None]
 
 
 def try_input(flags: TryFlags, nodes: Nodes) -> int:
-    """Print the answer, and return the exit code. :mod:`lab.tools.tryout.modes` has what each mode runs and prints."""
+    """Print the answer, and return the exit code.
+
+    :mod:`lab.tools.tryout.modes` has what each mode runs and prints, and :mod:`lab.tools.tryout.live` has ``--live``.
+    """
     mode = choose_mode(flags)
     if isinstance(mode, Live):
         return mode.run(flags)

@@ -11,6 +11,7 @@ from lab.nodes import preflight
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
 from lab.nodes.local.provider import USER_MODE, choose_engine
+from lab.results.store import Store
 from lab.rules.qos import CLASS_GATES, FIX_GATE
 from lab.runner.cells import make_cells, require_all_items
 from lab.runner.validation import choose_distro
@@ -52,6 +53,8 @@ def set_up(flags: TryFlags, mode: Mode, nodes: Nodes) -> Trial:
     releases = Releases(cache=nodes.cache, artifacts=flags.artifacts, progress=console.say)
     cells = _choose_cells(flags, mode, releases, choose_distro(provider))
     trial = Trial(flags=flags, mode=mode, nodes=nodes, provider=provider, releases=releases, cells=cells)
+    if flags.results:
+        Store(flags.results).require_writable(cells, (), quick=True)
     if any(trial.chosen_size):
         sizing.check_chosen(trial.chosen_size, trial.find_cpu_limit())
     return trial

@@ -28,16 +28,18 @@ class Unmeasured:
     cells: tuple[Cell, ...] = ()
 
 
-def show(pods: Sequence[Unmeasured], judged: Judged) -> None:
-    """Name them by their reason, with the class from the API servers."""
+def show(pods: Sequence[Unmeasured], judged: Judged, errors: Sequence[str]) -> None:
+    """Name them by their reason, with the class from the API servers. The ``errors`` have just been printed."""
     if pods:
-        show_lines([Line("Pods that were not measured", is_heading=True, is_worse=True), *_list_lines(pods, judged)])
+        heading = Line("Pods that were not measured", is_heading=True, is_worse=True)
+        show_lines([heading, *_list_lines(pods, judged, errors)])
 
 
-def _list_lines(pods: Sequence[Unmeasured], judged: Judged) -> Iterator[Line]:
+def _list_lines(pods: Sequence[Unmeasured], judged: Judged, errors: Sequence[str]) -> Iterator[Line]:
     for (reason, cells), members in group_pairs(((pod.reason, pod.cells), pod.workload) for pod in pods).items():
         versions = f" on {' and '.join(cell.label for cell in cells)}" if cells else ""
-        yield Line(printable(f"{count(len(members), 'pod')}{versions}, because {' '.join(reason.split())}"), 1)
+        cause = "of the error above" if errors == [reason] else " ".join(reason.split())
+        yield Line(printable(f"{count(len(members), 'pod')}{versions}, because {cause}"), 1)
         if len(members) > MAX_NAMED and not console.is_verbose():
             yield Line(printable(join_names([workload.title for workload in members], len(members))), 2)
         else:
