@@ -27,7 +27,7 @@ def name_failure(path: Path) -> Iterator[None]:
         yield
     except OSError as error:
         error.filename = str(path)
-        error.filename2 = None
+        del error.filename2
         raise
 
 

@@ -185,8 +185,7 @@ def test_a_rejected_class_only_stops_the_pods_that_name_it(try_files, planned, s
 
 
 def test_an_invalid_pod_is_among_those_that_were_not_measured(try_files):
-    resources = "resources: {limits: {memory: lots}}"
-    _, _, document = try_files(write_object("Pod", "a", "v1", f"spec: {{containers: [{{name: a, {resources}}}]}}"))
+    _, _, document = try_files(write_object("Pod", "a", "v1", "spec: {containers: [{name: a}, {name: a}]}"))
     [pod] = document["not_measured"]
     assert pod["reason"].startswith("it is invalid: ")
 
@@ -194,5 +193,5 @@ def test_an_invalid_pod_is_among_those_that_were_not_measured(try_files):
 def test_results_that_cannot_be_written_are_refused_before_a_server_starts(try_files, monkeypatch, capfd):
     write_files({"a.yaml": WEB})
     monkeypatch.setattr(Servers, "_ask_together", fail_with(AssertionError("a server was started")))
-    assert main(["try", "a.yaml", "--results", "a.yaml/results"]) == 2
-    assert "a.yaml" in capfd.readouterr().err
+    assert main(["try", "a.yaml", "--results", "a.yaml/results"]) == 5
+    assert capfd.readouterr().err.endswith("a.yaml'\n")
