@@ -181,6 +181,12 @@ lab diff v1.37.1 v1.38.0-rc.0 --experiment experiments/survey --verbose
 RELEASE_0_12_0 = """\
 lab try - --versions 1.36,1.37 --strict
 """
+RELEASE_0_13_0 = """\
+lab check examples --versions v1.35.12,v1.37.1
+lab check . --versions 1.36,1.37 --exclude vendor/ --json
+lab check shop --versions 1.36,1.37 -n shop -f production.yaml
+lab try deploy --render --exclude vendor/
+"""
 DOCUMENTED = (
     RELEASE_0_1_0_A
     + RELEASE_0_1_0_B
@@ -192,6 +198,7 @@ DOCUMENTED = (
     + RELEASE_0_10_0
     + RELEASE_0_11_0
     + RELEASE_0_12_0
+    + RELEASE_0_13_0
 )
 GONE = """\
 lab demo
