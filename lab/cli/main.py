@@ -33,15 +33,15 @@ LONG_RUNNING = ("run", "bisect")
 """These keep Python's own threshold, so that their garbage does not pile up."""
 COMMANDS = {
     "Before an upgrade": {
-        "check": ("check:check", "Will the next version reject your manifests? Needs no node."),
+        "check": ("check:check", "Will an upgrade reject your manifests? Needs Linux, but no node."),
     },
     "Am I affected?": {
-        "scan": ("scan:scan", "Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36."),
+        "scan": ("scan:scan", "Do your pods have the QoS bug of 1.34 to 1.36? Needs only Python."),
         "cure": ("cure:cure", "Print a mitigation that gives new pods the right QoS class."),
     },
     "What do my pods get?": {
-        "why": ("why:why", "Compute the QoS class and cgroup settings of pods, without a node."),
-        "try": ("try_pods:try_pod", "Run your pods on real nodes of several versions and compare them."),
+        "why": ("why:why", "Which QoS class and cgroup settings, and why? Needs only Python."),
+        "try": ("try_pods:try_pod", "What does a real kubelet do with your manifests? Needs a node."),
     },
     "Measure": {
         "run": ("run:run", "Measure an experiment on temporary nodes, and judge its claims."),

@@ -36,7 +36,7 @@ StagesOption = Annotated[
     typer.Option(
         "--stages",
         "--stage",
-        help="Any of class, kernel, quota, cpu, eviction, eviction-priority, steps and watch.",
+        help="Any of class, kernel, quota, cpu, eviction, eviction-priority, dry-run, steps and watch.",
     ),
 ]
 GateOption = Annotated[
@@ -60,16 +60,23 @@ PathOption = Annotated[
         "--path", help="Upgrade with running pods: v1.36.5,v1.37.1,v1.36.5 or GATE=on,off,on.", rich_help_panel=MEASURE
     ),
 ]
-MissingOption = Annotated[bool, typer.Option("--missing", help="Skip stages that have a valid stored result.")]
+MissingOption = Annotated[
+    bool, typer.Option("--missing", help="Skip stages that have a valid stored result, also in the reference.")
+]
 ParallelOption = Annotated[
     int | None,
     typer.Option(
-        "--parallel", min=1, metavar="N", help="Nodes at a time (default: as many as fit).", rich_help_panel=NODES
+        "--parallel",
+        min=1,
+        metavar="N",
+        help="Nodes at a time. Default: as many as fit into the memory, with two node CPUs per core; "
+        "the account's droplet limit, or 3 if the token may not read it; one on --host.",
+        rich_help_panel=NODES,
     ),
 ]
 QuickOption = Annotated[
     bool,
-    typer.Option("--quick", help="Run one short repetition, excluded from the summary."),
+    typer.Option("--quick", help="Run one short repetition, whatever --reps says. It is in no summary."),
 ]
 RepsOption = Annotated[
     int | None,

@@ -44,7 +44,10 @@ def try_pod(
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster for eight hours, to work in.")] = False,
-    results: Annotated[Path | None, typer.Option("--results", help="Keep the results in this directory.")] = None,
+    results: Annotated[
+        Path | None,
+        typer.Option("--results", help="Keep the results here, with the dry runs in _objects/."),
+    ] = None,
     strict: Annotated[
         bool, typer.Option("--strict", help="Exit with 1 if a later version rejects or harms anything.")
     ] = False,
@@ -85,10 +88,18 @@ def try_pod(
     kubeconfig: Annotated[str | None, typer.Option("--kubeconfig", help="For --live.", rich_help_panel=CLUSTER)] = None,
     nodes: NodeFlags,
     node_cpus: Annotated[
-        int | None, typer.Option("--node-cpus", min=1, metavar="N", help="CPUs of a local node.", rich_help_panel=NODES)
+        int | None,
+        typer.Option(
+            "--node-cpus",
+            min=1,
+            metavar="N",
+            help="CPUs of a local node; at most 8 without KVM.",
+            rich_help_panel=NODES,
+        ),
     ] = None,
     node_memory: Annotated[
-        str | None, typer.Option("--node-memory", help="Memory of a local node: 2Gi.", rich_help_panel=NODES)
+        str | None,
+        typer.Option("--node-memory", help="Memory of a local node: 512Mi or more.", rich_help_panel=NODES),
     ] = None,
     kernel_parameter: Annotated[
         list[str] | None,

@@ -15,7 +15,7 @@ from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.rules.quantities import parse_quantity
 
 UNSUPPORTED_CALLS = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
-"""What the architecture lacks. docs/explanation/user-mode-linux.md has the full list."""
+"""What the architecture lacks. docs/explanation/limits.md has the full list."""
 SMALL_CPU_LIMIT = Fraction(1, 2)
 """Below this many CPUs, `kubectl exec POD -- true` takes more than a second."""
 _MISSING_CALL = re.compile(r"function not implemented|ENOSYS|\b(rseq|perf_event_open|[gs]et_mempolicy|mbind)\b", re.I)

@@ -8,6 +8,9 @@ For example, a node that runs for 0.2 s and waits for 0.6 s in each second from 
 It is not starved in the period from 0 to 110, of which it lost too little.
 
 A period that lacks samples for as long may have been starved, so it is treated as starved, with a cause of its own.
+
+The kubelet and the container runtime are starved if they wait for half of their time. A pod that its own CPU limit
+throttles is not starved.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Decide which stages still need measuring, and assign them to nodes."""
+"""Decide which stages still need measuring, and assign them to nodes.
+
+In the cpu stage, each local node needs cores of its own. If there are too few, the other stages run first, and the cpu
+stage follows on new nodes, fewer at a time.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,13 @@
 The requested versions and their baselines come first. Only their attempts show which software their nodes had, so
 further baselines can follow. The stages that differ are repeated last. Every round reads what is stored, so an
 interrupted command continues where it stopped. The survey goes through all rounds before the other experiments start.
+
+The baseline of the oldest requested version is the newest earlier release that the lab pins or the user has measured.
+Each other version is compared with the one before it, and builds of one version in the order given.
+
+A setting, such as a class or a response of the API server, is a change if a repetition or another experiment has the
+same two values. A race can decide any other value, so it is measured five times, and is a change if the two versions
+never overlap. The repetitions are stored in ``build/experiments/repetitions/``, and decide no claim.
 """
 
 from __future__ import annotations

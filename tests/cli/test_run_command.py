@@ -205,13 +205,6 @@ def test_a_run_ends_with_the_next_step_and_reports_mention_a_quick_run(experimen
         assert "_smoke" in capfd.readouterr().err
 
 
-def test_every_option_is_documented(capfd):
-    assert main(["run", "--help"]) == EXIT_OK
-    options = set(re.findall(r"--[a-z][a-z-]+", capfd.readouterr().out)) - {"--help"}
-    assert len(options) > 30
-    assert options <= set(re.findall(r"--[a-z][a-z-]+", (ROOT / "docs/reference/run.md").read_text()))
-
-
 @pytest.mark.parametrize(
     ("flags", "unused"),
     [("--seed 3", ["--seed"]), ("--seed 3 --order random", []), ("--quick --reps 5", ["--reps"]), ("--reps 5", [])],

@@ -15,6 +15,7 @@ PAGES = [
     *find_files(ROOT, "*.md"),
     *find_files(ROOT, "benchmarks/*.md"),
     ROOT / "experiments/README.md",
+    *find_files(ROOT, "experiments/*/CLAIM.md"),
     ROOT / "tests/README.md",
 ]
 README = (ROOT / "README.md").read_text()
@@ -44,6 +45,13 @@ def test_every_link_has_a_target(page):
         if not target.exists() or (anchor and anchor not in list_anchors(target)):
             broken.append(link)
     assert broken == []
+
+
+def test_every_page_that_the_code_names_exists():
+    sources = [*find_files(ROOT, "lab/**/*.py"), ROOT / "CLAIM.md"]
+    named = {name for source in sources for name in re.findall(r"(?<![\w/])docs/[\w/-]+\.md", source.read_text())}
+    assert "docs/how-to/digitalocean.md" in named
+    assert [name for name in named if not (ROOT / name).exists()] == []
 
 
 def test_the_index_links_to_every_page():

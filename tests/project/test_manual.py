@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
+from lab.cli.main import main
 from tests.helpers import bundled_results
 from tests.helpers.captures import ROOT
 from tests.helpers.stored_files import find_files
@@ -22,7 +23,6 @@ from tests.nodes import cloud
 PAGES = find_files(ROOT, "docs/**/*.md")
 COMMAND_PAGES = [page for page in PAGES if page.read_text().startswith("# `lab ")]
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
-FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n(# ([\w/-]+\.\w+)\n.*?)^```", re.MULTILINE | re.DOTALL)
 SUBCOMMANDS_WITH_NODES = {"check", "try", "run", "bisect", "nodes", "ssh", "fetch"}
 # The estimates of time and cost depend on the machine and on its earlier runs.
 ESTIMATE = re.compile(r"(roughly |about \$)[\d.]+")
@@ -61,21 +61,12 @@ def matches(shown, actual):
 
 
 def prepare_directory(example, tmp_path):
-    """Return the clone, or a copy if the command writes files, reads those that its page shows, or reads results."""
+    """Return the clone, or a copy if the command writes files or reads results."""
     directory = tmp_path / "clone"
     if example.arguments[0] == "diff" and "--experiment" not in example.arguments:
         bundled_results.copy_experiment(directory)
         return directory
-    if example.arguments[0] == "new":
-        return tmp_path
-    files = [(name, text) for text, name in FILE_BLOCK.findall((ROOT / "docs" / example.page).read_text())]
-    if not any(name.split("/")[0] in example.arguments for name, _ in files):
-        return ROOT
-    for name, text in files:
-        path = directory / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
-    return directory
+    return tmp_path if example.arguments[0] == "new" else ROOT
 
 
 @pytest.fixture
@@ -105,6 +96,12 @@ def test_an_example_prints_what_the_manual_shows(example, environment, tmp_path)
         check=False,
     )
     assert matches(example.output, result.stdout), f"The manual shows:\n{example.output}\nFound:\n{result.stdout}"
+
+
+@pytest.mark.parametrize("claims", find_files(ROOT, "examples/*/CLAIM.md"), ids=lambda claims: claims.parent.name)
+def test_an_example_experiment_can_be_planned(claims, capfd):
+    assert main(["plan", str(claims.parent), "--quick", "--versions", "1.37", "--provider", "local"]) == 0
+    assert "1 node (local)" in capfd.readouterr().out
 
 
 @pytest.mark.parametrize("page", COMMAND_PAGES, ids=lambda page: page.name)

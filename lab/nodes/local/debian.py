@@ -23,7 +23,7 @@ TESTED = {
     "linux-image-cloud-amd64": "7.2.12-1",
     "linux-source": "7.2.12-1",
 }
-"""The tested package versions. Update them together with SNAPSHOT and docs/reference/systems.md."""
+"""The tested package versions. Update them together with SNAPSHOT and its date in docs/reference/nodes.md."""
 SNAPSHOT = "http://snapshot.debian.org/archive/debian/20261030T120000Z"
 """The archive that has the tested versions. The server resolves a time to the last snapshot before it."""
 PROBE = ("/usr/lib/apt/apt-helper", "-o", "Acquire::Retries=2", "-o", "Acquire::http::Timeout=15", "download-file")

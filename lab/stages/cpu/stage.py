@@ -46,7 +46,7 @@ from lab.stages.cpu.window import (
 TRIES = 3
 """The most tries of a window that is invalid for other reasons than other work on this machine."""
 LOWEST_STEAL_LIMIT = 0.2
-"""The steal time that a window may have on any number of CPUs."""
+"""The steal time that a window may have on any number of CPUs. On two, it may have 40 %, and on four 25 %."""
 EVEN_STEAL = 0.05
 """While the pods' steal time differs by more, the stage uses its remaining tries."""
 

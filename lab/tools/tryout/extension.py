@@ -1,4 +1,9 @@
-"""Without ``--duration``, continue the watch until every pod has settled."""
+"""Without ``--duration``, continue the watch until every pod has settled.
+
+A pod has settled if no later event can improve its outcome. One that is meant to keep running has also settled if it is
+ready, each of its probes has had a result, and its memory would stay below its limit for the rest of the watch. A
+liveness probe that first runs after the longest watch is not awaited.
+"""
 
 from __future__ import annotations
 

@@ -15,7 +15,6 @@ import pytest
 from lab.core.model import Interrupted, UsageError
 from lab.nodes.local import debian
 from lab.nodes.local.debian import PUBLIC_MIRROR, mirror
-from tests.conftest import ROOT
 
 UBUNTU = """\
 Types: deb
@@ -193,11 +192,6 @@ def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
     monkeypatch.setenv("LAB_DEBIAN_SNAPSHOT", "no")
     with pytest.raises(UsageError, match=r"LAB_DEBIAN_SNAPSHOT=no: .*URL.*`off`"):
         debian.find_snapshot()
-
-
-def test_the_documentation_lists_the_tested_versions():
-    text = (ROOT / "docs/reference/systems.md").read_text()
-    assert [name for name, version in debian.TESTED.items() if f"`{name}` | {version} |" not in text] == []
 
 
 def test_an_interrupted_tool_is_stopped(tmp_path, monkeypatch):

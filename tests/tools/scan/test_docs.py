@@ -19,7 +19,7 @@ from lab.tools.cluster import client as live
 from tests.cli.test_accounting import EMPTY_BLOCK, pod, run, write
 
 ROOT = Path(__file__).resolve().parents[3]
-TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan.md", "how-to/scan-in-ci.md"))
+TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan-and-why.md", "how-to/scan-in-ci.md"))
 
 
 def blocks():
@@ -101,9 +101,7 @@ def test_the_script_of_the_jobs_builds_locked_and_unlocked_dependencies(chart_re
     subprocess.run(["helm", "dependency", "update", "clone/locked"], check=True, timeout=60)
     shutil.rmtree("clone/locked/charts")
     assert "3 Helm charts: run helm dependency build" in run("scan clone --render")[1]
-    [script] = re.findall(r"^```sh\n(.*?Chart\.lock.*?)^```", TEXT[TEXT.index("# Scan a repo") :], re.M | re.S)
-
-    subprocess.run(["sh", "-c", script], cwd="clone", check=True, timeout=60)
+    subprocess.run(["sh", ROOT / "examples/build-charts.sh"], cwd="clone", check=True, timeout=60)
 
     code, output = run("scan clone --render")
     assert code == 1

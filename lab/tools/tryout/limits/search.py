@@ -1,4 +1,13 @@
-"""The search for memory limits across all pods. It only reads rounds, so a stored search can be replayed."""
+"""The search for memory limits across all pods. It only reads rounds, so a stored search can be replayed.
+
+A container survives a round if it is ready or has completed, has had no error, restart, failing probe, eviction or OOM
+kill, and has neither kept reading its files again nor waited for memory for more than a fifth of its time. A limit that
+survives as written is kept. Otherwise the search finds the need, adds the margin and tests the result, in at most 30
+rounds. A memory request that was absent or equal to the limit follows the limit; any other stays.
+
+If a container is still starting or growing at the end of a round, the rounds become three times as long, once. A Job
+that has not completed gets no limit. Beside a Service it may be a client, so no running container gets one then.
+"""
 
 from __future__ import annotations
 
