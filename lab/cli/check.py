@@ -51,8 +51,8 @@ def check(
     Example:
       lab check deploy --versions 1.36,1.37
 
-    Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a part that could not be judged; 2 invalid input;
-    5 an API server failed.
+    Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a part that could not be judged; 2 invalid input
+    or system; 5 an API server failed.
     """
     set_verbose(verbose or console.is_verbose())
     _require_system()

@@ -65,7 +65,7 @@ def run(
     Exit code:
       0  no claim is falsified or unknown
       1  a claim is falsified
-      2  invalid arguments
+      2  invalid arguments, or this machine lacks what a node needs
       3  something is unknown
       4  stored results are damaged or have other inputs
       5  a node failed

@@ -47,7 +47,7 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
         grid = merge_tables(by_cell, analysis.group.cells)
         if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
             advice = analysis.suggest_measuring_alone(list(by_cell), stage)
-            sentences = filter(None, [grid.caption, SHARED_CORES, advice])
+            sentences = filter(None, [grid.caption, SHARED_CORES, advice.removesuffix(".")])
             grid = replace(grid, caption=". ".join(sentences))
         if grid.columns:
             grids[section].append(grid)

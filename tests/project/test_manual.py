@@ -15,7 +15,6 @@ from typing import NamedTuple
 import pytest
 
 from lab.cli.main import main
-from tests.helpers import bundled_results
 from tests.helpers.captures import ROOT
 from tests.helpers.stored_files import find_files
 from tests.nodes import cloud
@@ -61,11 +60,7 @@ def matches(shown, actual):
 
 
 def prepare_directory(example, tmp_path):
-    """Return the clone, or a copy if the command writes files or reads results."""
-    directory = tmp_path / "clone"
-    if example.arguments[0] == "diff" and "--experiment" not in example.arguments:
-        bundled_results.copy_experiment(directory)
-        return directory
+    """Return the clone, or an empty folder if the command writes files."""
     return tmp_path if example.arguments[0] == "new" else ROOT
 
 

@@ -18,7 +18,8 @@ def read_analysis(folder):
 def list_advised(analysis, stage):
     """Return the last header of each table that has the command."""
     sections = build_grids(analysis, stage).values()
-    return [grid.index[-1] for grids in sections for grid in grids if "--parallel 1" in grid.caption]
+    advice = "--parallel 1` with your usual options"
+    return [grid.index[-1] for grids in sections for grid in grids if grid.caption.endswith(advice)]
 
 
 @pytest.mark.parametrize(
