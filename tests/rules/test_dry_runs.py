@@ -13,7 +13,14 @@ from msgspec import structs
 from lab.core.model import UsageError
 from lab.stages.common import admission
 from lab.stages.common.quota_trial import sort_by_turn
+from lab.tools.check.discovery import Discovery
+from lab.tools.check.planning import plan_questions
+from lab.tools.check.reading import Selection, read_input
+from lab.tools.check.submitting import submit
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.inputs.listing import Listing
 from lab.tools.tryout import adhoc
+from lab.tools.tryout.judged import VersionAnswers
 from tests.helpers.manifests import parse_workloads
 from tests.rules.test_api_servers import CELLS, select_servers, server  # noqa: F401
 
@@ -128,10 +135,21 @@ def test_a_number_that_json_lacks_is_refused_as_by_kubectl(server, tmp_path, spe
         adhoc.build_experiment(parse_workloads(text, "input"), tmp_path)
 
 
+def check_objects(api_server, folder, text):
+    """Return the answers of the check that precedes the pods."""
+    (folder / "input.yaml").write_text(text)
+    source = read_input(Selection(listing=Listing([str(folder / "input.yaml")], Exclusions())), lambda: "kubectl")
+    submissions = plan_questions(source).submissions
+    return VersionAnswers(submissions, submit(api_server.kubectl, Discovery.read(api_server.kubectl), submissions))
+
+
 def admit(api_server, folder, objects, hard):
     """Submit workloads under a quota in a new namespace. Return the rejection and the admitted pods of each."""
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "budget"}, "spec": {"hard": hard}}
-    experiment = adhoc.build_experiment(parse_workloads(yaml.safe_dump_all([quota, *objects]), "input"), folder)
+    text = yaml.safe_dump_all([quota, *objects])
+    workloads = parse_workloads(text, "input")
+    experiment = adhoc.build_experiment(workloads, folder)
+    check_objects(api_server, folder, text).hand_over(api_server.cell, experiment, workloads)
     namespace = re.sub("[^a-z0-9]", "", folder.name)
     for name in ("lab", namespace):
         api_server.make_namespace(name)
@@ -141,7 +159,8 @@ def admit(api_server, folder, objects, hard):
     for name in sort_by_turn(experiment.pods, experiment):
         case = structs.replace(experiment.cases[name], quota_namespace=namespace)
         records = []
-        response = admission.check(api_server.kubectl, experiment.substitute(name), case, records.append)
+        rejection = case.rejections.get(api_server.cell.version)
+        response = admission.check(api_server.kubectl, experiment.substitute(name), case, records.append, rejection)
         if response.exit_status:
             answers[name] = admission.format_rejection(response.stderr)
         else:
@@ -178,7 +197,7 @@ PODS = {"pods": "3"}
         ([build_set("1Gi", 1, "Sometimes")], STORAGE, [".*accessModes: Unsupported value"]),
         ([build("StatefulSet", "a" * 52), build("StatefulSet", "a" * 56)], PODS, ["1 admitted $", "metadata.labels"]),
         ([CRON | {"spec": CRON["spec"] | {"schedule": "0 0 3 * * *"}}], PODS, [r'.*"0 0 3 \* \* \*"']),
-        ([WEB | {"apiVersion": "extensions/v1beta1"}], PODS, [".*: Deployment in extensions/v1beta1"]),
+        ([WEB | {"apiVersion": "extensions/v1beta1"}], PODS, ['no matches for kind "Deployment" in version']),
     ],
 )
 def test_what_controllers_submit_is_judged(server, tmp_path_factory, objects, hard, patterns):
