@@ -48,11 +48,16 @@ AREAS = {
     ),
     "gate": (
         {
-            **{f"lab.tools.check.{name}": ["*"] for name in ("results", "comparing", "verdict")},
+            **{f"lab.tools.check.{name}": ["*"] for name in ("parts", "results", "comparing", "verdict")},
             "lab.tools.tryout.strict": ["*"],
         },
-        ["tests/tools/check/test_verdict.py", "tests/tools/tryout/test_pod_changes.py"],
+        [
+            "tests/tools/check/test_reading.py",
+            "tests/tools/check/test_verdict.py",
+            "tests/tools/tryout/test_pod_changes.py",
+        ],
     ),
+    "reproduction": ({"lab.report.reproduction": ["*"]}, ["tests/report/test_reproduction.py"]),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
         ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],

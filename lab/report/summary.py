@@ -131,6 +131,7 @@ def _render_answer(analysis: Analysis, *, is_in_title: bool) -> str:
 def _render_overview(analysis: Analysis) -> list[str]:
     cells, further_cells = split_effect_cells(analysis)
     paragraphs = [paragraph(reproduction.describe_for_report(analysis))]
+    paragraphs.append(_render_sentences(explain_gates(analysis.group.cells)))
     paragraphs += _render_grids([_build_effects_grid(analysis, cells)])
     paragraphs.append(paragraph(article_remarks.describe_agreement(analysis)))
     paragraphs.append(paragraph(article_remarks.describe_method(analysis, cells + further_cells)))
@@ -138,12 +139,11 @@ def _render_overview(analysis: Analysis) -> list[str]:
         paragraphs.append(_collapse(describe_further_effects(analysis), further))
     claims = [*_render_claims(analysis), bullets(list_misses(analysis))]
     failures = bullets([*list_failures(analysis), *list_software_differences(analysis)])
-    gates = _render_sentences(explain_gates(analysis.group.cells))
     if are_claims_collapsed(analysis):
-        return [*paragraphs, gates, failures, _collapse(analysis.count(), [HOW_TO_READ, *claims])]
+        return [*paragraphs, failures, _collapse(analysis.count(), [HOW_TO_READ, *claims])]
     if analysis.claims and analysis.title() != analysis.count():
         paragraphs.append(f"{analysis.count()}.")
-    return [*paragraphs, *claims, gates, failures]
+    return [*paragraphs, *claims, failures]
 
 
 def split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:

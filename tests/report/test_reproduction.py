@@ -68,6 +68,20 @@ def test_five_findings(reference):
     assert say(measure(reference, AFFECTED, FIXED)) == [ALL_FIVE, WITH_FIX]
 
 
+def test_five_findings_on_different_versions_are_not_credited_to_one(reference):
+    without_cpu = [reading for reading in measure(reference, AFFECTED) if reading.stage != "cpu"]
+    only_cpu = measure(reference, "v1.36.5", stage="cpu")
+    assert say(without_cpu + only_cpu) == [
+        f"All five findings of the article were reproduced: {WITHOUT_CPU} on v1.34.12; the share of CPU on v1.36.5."
+    ]
+
+
+def test_the_summary_explains_a_gate_of_the_answer_before_the_table(reference):
+    text = summary.render(*analyse(measure(reference, FIX_OFF, FIXED)))
+    parts = ["reproduced on v1.37.1 (fix off).", '"fix off" means', "What happens"]
+    assert sorted(parts, key=text.index) == parts
+
+
 @pytest.mark.parametrize("report", [summary, page])
 def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report):
     text = html.unescape(report.render(*analyse(measure(reference, "v1.36.5", FIXED))))
