@@ -18,6 +18,9 @@ from lab.tools.common.exclusions import Exclusions
 from lab.tools.helm.values_files import open_values
 from lab.tools.inputs.listing import Listing
 
+AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Let parts that were not judged pass.")]
+DownloadOption = Annotated[bool, typer.Option("--download", help="Fetch dependencies and remote bases.")]
+
 
 def check(
     paths: Annotated[list[str], typer.Argument(hidden=True)],
@@ -34,6 +37,8 @@ def check(
     values: Annotated[
         list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="The only values for all charts.")
     ] = None,
+    download: DownloadOption = False,
+    allow_unjudged: AllowUnjudgedOption = False,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", metavar="GATE", help="A feature gate: NAME=false.")
     ] = None,
@@ -52,7 +57,7 @@ def check(
       lab check deploy --versions 1.36,1.37
 
     Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a part that could not be judged; 2 invalid input
-    or system; 5 an API server failed.
+    or system; 5 a server or a tool failed.
     """
     set_verbose(verbose or console.is_verbose())
     _require_system()
@@ -60,23 +65,27 @@ def check(
     from lab.runner.cells import make_cells, require_all_items
     from lab.tools.check import output, steps
     from lab.tools.check.document import build_document
-    from lab.tools.check.reading import Selection, require_paths
+    from lab.tools.check.reading import Selection, require_namespace, require_paths
     from lab.tools.check.servers import Servers
+    from lab.tools.helm.dependencies import Downloader
 
     if versions is None:
         versions = ",".join(KNOWN["upstream"][-2:])
     require_all_items(versions)
     require_paths(paths)
-    if namespace == "":
-        raise UsageError("-n has an empty value: name a namespace, or omit it")
+    require_namespace(namespace)
     if "-" in paths and "-" in (values or ()):
         raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     releases = Releases(cache=get_cache_folder(), artifacts=artifacts, progress=console.say)
     cells = make_cells(releases, "upstream", versions, gate or (), ())
     exclusions = Exclusions(exclude or (), paths)
+    downloader = Downloader(get_cache_folder()) if download else None
+    servers = Servers(releases=releases, cache=get_cache_folder(), log=console.say)
     with open_values(values or ()) as files:
-        selection = Selection(listing=Listing(paths, exclusions), namespace=namespace, values=files)
-        verdict = steps.check(selection, cells, Servers(releases=releases, cache=get_cache_folder(), log=console.say))
+        selection = Selection(
+            listing=Listing(paths, exclusions), namespace=namespace, values=files, downloader=downloader
+        )
+        verdict = steps.check(selection, cells, servers, allows_unjudged=allow_unjudged)
     warn_about_unused_patterns(exclusions)
     with redirect_stdout(sys.stderr) if as_json else nullcontext():
         output.show_verdict(verdict, exclusions)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import setup
+from lab.cli.check import AllowUnjudgedOption
 from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
 from lab.cli.scan import ExcludeOption, RenderOption
 from lab.terminal import console
@@ -51,6 +52,7 @@ def try_pod(
     strict: Annotated[
         bool, typer.Option("--strict", help="Exit with 1 if a later version rejects or harms anything.")
     ] = False,
+    allow_unjudged: AllowUnjudgedOption = False,
     as_json: console.JsonOption = False,
     real_images: Annotated[
         bool,
@@ -149,6 +151,7 @@ def try_pod(
         results=results,
         artifacts=artifacts,
         strict=strict,
+        allows_unjudged=allow_unjudged,
         as_json=as_json,
         node_cpus=node_cpus or 0,
         node_memory_mib=0 if node_memory is None else max(1, setup.parse_node_memory(node_memory) >> 20),

@@ -60,6 +60,13 @@ def read_text(path: str | Path) -> str:
     return decode_text(data, name)
 
 
+def read_if_possible(path: str) -> str:
+    """Return the text of a regular file, or nothing if it has none."""
+    with suppress(UnreadableText):
+        return read_text(path) if os.path.isfile(path) else ""
+    return ""
+
+
 def is_binary(path: str) -> bool:
     """Return whether a regular file starts like something other than text, without reading all of it."""
     with suppress(OSError), open(path, "rb") as file:

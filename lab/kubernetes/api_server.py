@@ -38,7 +38,9 @@ class ApiServer:
         gates = select_known_gates(cell, "apiserver", make_gate_lister(binaries, cell))
         flags = format_apiserver_flags(self._folder, port, user_access=False, isolated=False)
         self._start("etcd", releases.get(ETCD, KNOWN["etcd"])["etcd"], format_etcd_flags(self._folder))
-        self._start("apiserver", binaries["kube-apiserver"], [*flags, *format_gate_flags(gates, "apiserver")])
+        self._start(
+            "apiserver", binaries["kube-apiserver"], [*flags, *format_gate_flags(gates, "apiserver", cell.minor)]
+        )
         self._api = Api(url, self._folder)
         argv = (str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache")
         self.kubectl = Kubectl(host=LocalHost(), argv=argv, kubeconfig=str(folder / folders.KUBECONFIG), api=self._api)

@@ -30,6 +30,8 @@ class Subject:
     """Tells it from others with the same name and place, as in the output of helm."""
     manifest: JSON | None = field(default=None, compare=False, repr=False)
     locate: Callable[[KeyPath], int | None] | None = field(default=None, compare=False, repr=False)
+    trace: Callable[[KeyPath], str] = field(default=lambda keys: "", compare=False, repr=False)
+    """Returns the place in a patch or a values file that has the value of a field, if there is one."""
 
     def find_line(self, keys: KeyPath) -> int | None:
         """Return the line of a field, or else that of the object."""
@@ -41,7 +43,10 @@ class Subject:
         if not self.file:
             return self.name
         line = self.find_line(keys)
-        return f"{self.name} ({self.file}:{line})" if line else f"{self.name} ({self.file})"
+        place = f"{self.file}:{line}" if line else self.file
+        if source := self.trace(keys):
+            place += f", value in {source}"
+        return f"{self.name} ({place})"
 
 
 NODE = Subject(name="the node", noun="node")

@@ -107,9 +107,10 @@ def test_a_pod_that_cannot_run_needs_no_node(try_files, node, documents, flags, 
 def test_an_unreadable_pod_costs_no_other_object_and_can_be_excluded(try_files, capfd):
     write_files({"b.yaml": f"{WEB}  containers: ["})
     code, text, _ = try_files(write_policy(), SETTINGS, flags=["b.yaml"])
-    assert (code, "1 object is newly rejected" in text, "--exclude /b.yaml" in text) == (2, True, True)
+    assert (code, "1 object is newly rejected" in text, "--allow-unjudged" in text) == (2, True, True)
     assert "error: a file that may have a pod cannot be read" in text
     assert try_files(SETTINGS, flags=["b.yaml", "--exclude", "/b.yaml"])[0] == 0
+    assert try_files(SETTINGS, flags=["b.yaml", "--allow-unjudged"])[0] == 0
 
 
 def test_the_verdict_on_a_workload_goes_to_its_pod(try_files, monkeypatch):

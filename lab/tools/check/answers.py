@@ -12,6 +12,9 @@ from lab.kubernetes.replies import Cause
 from lab.kubernetes.responses import WARNING_PREFIX
 from lab.manifest.workloads import get_mapping
 
+NOT_SERVED = "Not served"
+"""The type of the cause for an API version that a server does not have."""
+
 
 class Outcome(enum.StrEnum):
     """How far an object has come."""
@@ -23,7 +26,7 @@ class Outcome(enum.StrEnum):
     UNDEFINED = "undefined"
     """Neither Kubernetes nor a definition in the input has its kind."""
     AMBIGUOUS = "ambiguous"
-    """Several definitions that differ are equally near."""
+    """Several definitions are equally near, and disagree. It has the causes of all."""
     DEFINITION_REFUSED = "definition refused"
     FAILED = "failed"
     """The request ended without a verdict."""

@@ -1,154 +1,120 @@
-"""Build every kustomization of an input, and list the objects of each."""
+"""List the objects of every kustomization of an input, and tell which files their builds stand for."""
 
 from __future__ import annotations
 
-import json
+import functools
 import os
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import replace
 
 from lab.core.formatting import group_pairs
-from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest.read import Item, RenderedText, identify_file, read
-from lab.manifest.workloads import Object
-from lab.tools.check import secrets
-from lab.tools.check.objects import Origin, list_parts
-from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap, get_name, is_secret
-from lab.tools.common import programs
+from lab.core.texts import format_file_name, read_if_possible
+from lab.manifest.read import Item, identify_file, read
+from lab.manifest.workloads import get_namespace
+from lab.tools.check.objects import Origin, list_parts, read_rendered
+from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap, get_name
 from lab.tools.common.fragments import has_sign_of_pods
 from lab.tools.inputs.listing import Listing
-from lab.tools.kustomize.kustomizations import NAMES, Kustomizations, find_file_name
-from lab.tools.kustomize.references import References
-
-_ANY_FILE = "--load-restrictor=LoadRestrictionsNone"
+from lab.tools.kustomize.kustomizations import NAMES
+from lab.tools.kustomize.program import KustomizeBuild
 
 
-@dataclass
 class Builds:
-    """The parts of all kustomizations, and the files that they stand for."""
+    """The builds of an input. ``unbuilt`` are the components, and all kustomizations if nothing is rendered.
 
-    parts: list[Part] = field(default_factory=list)
-    repeated: list[Part] = field(default_factory=list)
-    """The objects of a base that an overlay has too. They are not judged again, but they reach the pods of the base."""
-    built_files: set[object] = field(default_factory=set)
-    unbuilt_files: set[object] = field(default_factory=set)
-    """The resources of the kustomizations that failed."""
-    built_roots: set[str] = field(default_factory=set)
+    The sets have the identities of files. A resource outside of the directory of its kustomization is ``shared``: like
+    a base, it can be applied without that overlay.
+    """
 
+    def __init__(self, builds: Sequence[KustomizeBuild], unbuilt: Sequence[KustomizeBuild], listing: Listing) -> None:
+        self._builds = builds
+        self._all = [*builds, *unbuilt]
+        self._listing = listing
+        self._read_objects = functools.cache(_read_objects)
+        self._has_pods = functools.cache(lambda file: has_sign_of_pods(read_if_possible(file)))
+        self.built = [build for build in builds if not build.error]
+        self.resources = _identify(build.references.resources for build in self._all)
+        self.data = _identify(build.references.data for build in self._all) - self.resources
+        self.patches = _identify(build.references.files for build in self._all) - self.resources - self.data
+        self.used = _identify(build.references.files for build in self.built)
+        self.shared = self.resources - _identify(map(_list_own_resources, self._all))
 
-@dataclass(frozen=True, slots=True)
-class _Build:
-    folder: str
-    file: str
-    references: References
+    def is_included(self, build: KustomizeBuild) -> bool:
+        """Return whether another kustomization of the input builds on one."""
+        return any(other.includes(build) for other in self._all)
 
+    def list_parts(self, namespace: str | None) -> Iterator[Part]:
+        """Yield the objects of each build, also of one that another includes, or else why it has none."""
+        for build in self._builds:
+            if build.error:
+                yield describe_gap(self._classify(build), "kustomization", build.folder, build.error)
+            elif not build.documents and not self.is_included(build):
+                yield describe_gap(Gap.EMPTY, "kustomization", build.folder)
+            else:
+                yield from self._list_objects(build, namespace)
 
-def build_all(
-    folders: Sequence[str], kustomizations: Kustomizations, listing: Listing, kubectl: str, namespace: str | None
-) -> Builds:
-    """Build the kustomizations in these directories, also those that another one includes: each may be deployed."""
-    builds = [_plan(folder) for folder in folders]
-    includers = _index_includers(builds)
-    results = _run([build for build in builds if not kustomizations.is_component(build.folder)], listing, kubectl)
-    found = Builds()
-    objects: dict[str, list[Part]] = {}
-    for build in builds:
-        result = results.get(build.folder)
-        role = Role.BASE if includers[build.folder] else Role.DEPLOYED
-        if result is None:
-            found.built_files.update(map(identify_file, build.references.files))
-            if role is Role.DEPLOYED:
-                found.parts.append(describe_gap(Gap.COMPONENT, "component", build.folder))
-        elif result.error:
-            found.unbuilt_files.update(map(identify_file, build.references.resources))
-            found.parts.append(_describe_failure(build, result.error, role, builds))
-        else:
-            found.built_files.update(map(identify_file, build.references.files))
-            found.built_roots.add(build.folder)
-            objects[build.folder] = _list_objects(build, result.output, role, namespace)
-    _add_objects(found, objects, includers)
-    return found
+    def _classify(self, build: KustomizeBuild) -> Gap:
+        if build.fault:
+            return Gap.from_fault(build.fault)
+        if self.is_included(build):
+            return Gap.INCOMPLETE_BASE
+        return Gap.REMOTE_BASE if build.needs_download else Gap.BUILD_FAILED
 
+    def _list_objects(self, build: KustomizeBuild, namespace: str | None) -> Iterator[Part]:
+        references = build.references
+        unit = Unit(
+            name=build.folder,
+            folder=build.folder,
+            is_rendered=True,
+            workload_sources=frozenset(filter(self._has_pods, references.resources)),
+            settings=tuple(self._name(file, build) for file in sorted(references.files - references.resources)),
+        )
+        role = Role.BASE if any(other.includes(build) for other in self.built) else Role.DEPLOYED
+        for path, texts in group_pairs((document.origin, document.text) for document in build.documents).items():
+            file = self._name(path, build) if path else build.file
+            if self._is_excluded(file, build):
+                continue
+            documents = [document for text in texts for document in read_rendered(text, file)]
+            for part in list_parts(
+                documents, Origin(name=f"{build.file}: {file}", file=file, unit=unit, role=role), namespace
+            ):
+                written = _find_written(part, self._read_objects(path))
+                yield replace(part, written=written, line=written.first_line if written else None)
 
-def _plan(folder: str) -> _Build:
-    file = os.path.normpath(os.path.join(folder, find_file_name(folder) or NAMES[0]))
-    return _Build(folder, format_file_name(file), References(folder))
+    def _is_excluded(self, file: str, build: KustomizeBuild) -> bool:
+        """Return whether the objects of a file are left out. Excluding a whole base leaves its overlays complete."""
+        exclude = self._listing.exclusions.exclude
+        if not exclude(file):
+            return False
+        bases = [path for path in build.references.files if os.path.basename(path) in NAMES]
+        around = [path for path in bases if os.path.realpath(file).startswith(os.path.dirname(path) + os.sep)]
+        return not any(exclude(self._name(path, build)) for path in around)
 
-
-def _index_includers(builds: Sequence[_Build]) -> dict[str, list[str]]:
-    """Return the kustomizations that include each one, directly or not."""
-    by_file = {os.path.realpath(build.file): build.folder for build in builds}
-    included = {
-        build.folder: {by_file.get(os.path.realpath(file)) for file in build.references.files} for build in builds
-    }
-    includers: dict[str, list[str]] = {folder: [] for folder in included}
-    for outer, folders in included.items():
-        # Each has its own file. In a cycle, none is the base of another.
-        for inner in filter(None, folders):
-            if outer not in included[inner]:
-                includers[inner].append(outer)
-    return includers
-
-
-def _run(builds: Sequence[_Build], listing: Listing, kubectl: str) -> dict[str, programs.ToolResult]:
-    """Nothing is fetched. As with Flux, a build may read files outside of its directory, if the input has them."""
-    results = {}
-    commands = {}
-    for build in builds:
-        if obstacles := build.references.obstacles:
-            results[build.folder] = programs.ToolResult(error=programs.shorten_paths(obstacles[0]))
-            continue
-        is_inside = all(identify_file(file) in listing.files for file in build.references.files)
-        flags = [_ANY_FILE] if is_inside else []
-        commands[build.folder] = [kubectl, "kustomize", *flags, os.path.realpath(build.folder)]
-    return results | dict(zip(commands, programs.run_all(list(commands.values())), strict=True))
+    def _name(self, path: str, build: KustomizeBuild) -> str:
+        """Return the name of a file as the arguments lead to it."""
+        if listed := self._listing.files.get(identify_file(path)):
+            return format_file_name(os.path.normpath(listed.path))
+        return format_file_name(path if os.path.isabs(build.folder) else os.path.relpath(path))
 
 
-def _describe_failure(build: _Build, error: str, role: Role, builds: Sequence[_Build]) -> Part:
-    """Kustomize quotes whole objects in some errors."""
-    detail = secrets.mask_error(error, _list_secrets(build.references.resources))
-    gap = Gap.BUILD_FAILED if role is Role.DEPLOYED else Gap.INCOMPLETE_BASE
-    # Leaving out the directory must not cost the kustomizations below it.
-    prefix = os.path.join(os.path.abspath(build.folder), "")
-    has_others = any(os.path.abspath(other.folder).startswith(prefix) for other in builds)
-    excludable = build.file if has_others else build.folder
-    return describe_gap(gap, "kustomization", build.folder, detail, excludable=excludable)
+def _identify(groups: Iterable[Iterable[str]]) -> set[object]:
+    return set(map(identify_file, {file for files in groups for file in files}))
 
 
-def _read_texts(files: Iterable[str]) -> Iterator[tuple[str, str]]:
-    for file in files:
-        with suppress(UnreadableText):
-            yield file, read_text(file)
+def _list_own_resources(build: KustomizeBuild) -> list[str]:
+    prefix = os.path.join(os.path.realpath(build.folder), "")
+    return [file for file in build.references.resources if file.startswith(prefix)]
 
 
-def _list_secrets(files: Iterable[str]) -> list[Object]:
-    documents = [document for file, text in _read_texts(files) for document in read(text, file)]
-    return [document.value for document in documents if isinstance(document, Item) and is_secret(document.value)]
+def _read_objects(path: str) -> list[Item]:
+    return [item for item in read(read_if_possible(path), path) if isinstance(item, Item)]
 
 
-def _list_objects(build: _Build, output: str, role: Role, namespace: str | None) -> list[Part]:
-    sources = frozenset(file for file, text in _read_texts(build.references.resources) if has_sign_of_pods(text))
-    unit = Unit(name=build.folder, folder=build.folder, is_rendered=True, workload_sources=sources)
-    origin = Origin(name=build.file, file=build.file, excludable=build.folder, unit=unit, role=role)
-    return list(list_parts(read(RenderedText(output), build.file), origin, namespace))
-
-
-def _add_objects(found: Builds, objects: dict[str, list[Part]], includers: dict[str, list[str]]) -> None:
-    """Add each object, unless a kustomization around it only gives it a namespace, labels or a part of its name."""
-    names = {
-        folder: group_pairs((_identify(part), get_name(part.value)) for part in parts)
-        for folder, parts in objects.items()
-    }
-    for folder, parts in objects.items():
-        if not parts and not includers[folder]:
-            found.parts.append(describe_gap(Gap.EMPTY, "kustomization", folder))
-        outer = [names[other] for other in includers[folder] if other in names]
-        for part in parts:
-            body = _identify(part) if outer else ""
-            is_repeated = any(get_name(part.value) in name for index in outer for name in index.get(body, ()))
-            (found.repeated if is_repeated else found.parts).append(part)
-
-
-def _identify(part: Part) -> str:
-    return json.dumps({**part.value, "metadata": None}, default=str)
+def _find_written(part: Part, objects: Sequence[Item]) -> Item | None:
+    """Return the object of a file from which a part was built, if that is certain. Its name may have grown."""
+    same_kind = [item for item in objects if item.value.get("kind") == part.value.get("kind")]
+    similar = [item for item in same_kind if get_name(item.value) in get_name(part.value)]
+    longest = max((get_name(item.value) for item in similar), key=len, default="")
+    namesakes = [item for item in similar if get_name(item.value) == longest]
+    placed = [item for item in namesakes if get_namespace(item.value) == get_namespace(part.value)]
+    return next((items[0] for items in (same_kind, namesakes, placed) if len(items) == 1), None)

@@ -4,25 +4,30 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.core.texts import format_file_name, read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from lab.tools.check.objects import has_object
 from lab.tools.check.parts import Gap, Part, Role, describe_gap
 from lab.tools.common.fragments import is_chart_test
+from lab.tools.common.programs import ToolFailure, ToolResult
 from lab.tools.helm.chart import Chart, parse_mapping
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
+from lab.tools.helm.dependencies import Downloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.inputs.listing import ListedFile, Listing
 
+VAULT = "$ANSIBLE_VAULT;"
 _RENDERED_FOLDERS = ("templates/", "charts/")
 _NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/")
+_TOP_KEY = re.compile(r"^([\w-]+):", re.MULTILINE)
+"""The keys of a file that does not parse."""
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
 
@@ -47,6 +52,8 @@ class ChartInput:
     folder: str
     chart: Chart
     variants: Sequence[Variant]
+    failure: ToolResult | None = None
+    """That of the download of its dependencies."""
 
 
 @dataclass
@@ -70,7 +77,7 @@ class FoundCharts:
         return [describe_gap(Gap.NOT_RENDERED, "Helm chart", entry.folder) for entry in self.inputs]
 
 
-def find_charts(listing: Listing, values: Sequence[ValuesFile]) -> FoundCharts:
+def find_charts(listing: Listing, values: Sequence[ValuesFile], downloader: Downloader | None) -> FoundCharts:
     """Return the charts of which the input has a part. With ``values``, each is rendered with those alone."""
     known = Charts()
     found = FoundCharts()
@@ -92,8 +99,20 @@ def find_charts(listing: Listing, values: Sequence[ValuesFile]) -> FoundCharts:
         if not values:
             variants += _list_variants(folder, chart, listing, found)
         found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
-        found.inputs.append(ChartInput(folder=folder, chart=chart, variants=variants))
+        found.inputs.append(
+            ChartInput(folder=folder, chart=chart, variants=variants, failure=_fetch(chart, downloader))
+        )
     return found
+
+
+def _fetch(chart: Chart, downloader: Downloader | None) -> ToolResult | None:
+    """Download the dependencies of a chart. Return the failure, if there is one."""
+    try:
+        if downloader:
+            downloader.complete(chart)
+    except ToolFailure as failure:
+        return failure.result
+    return None
 
 
 def _list_linked(chart: Chart) -> list[Chart]:
@@ -116,17 +135,11 @@ def _is_rendered(listed: ListedFile, folder: str, known: Charts) -> bool:
     if name.startswith("crds/"):
         return False
     if listed.named:
-        text = _read(listed.path)
+        text = read_if_possible(listed.path)
         return (is_values_file(listed.path) and not has_object(text)) or (
             "{{" in text and known.is_part(listed.path, folder)
         )
     return known.open(folder).chart.may_read(name)
-
-
-def _read(path: str) -> str:
-    with suppress(UnreadableText):
-        return read_text(path) if os.path.isfile(path) else ""
-    return ""
 
 
 def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundCharts) -> Iterator[Variant]:
@@ -136,7 +149,8 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
         name = format_file_name(path)
         if listing.exclusions.exclude(path):
             continue
-        if "sops" in parse_mapping(_read(path)):
+        text = read_if_possible(path)
+        if text.startswith(VAULT) or "sops" in parse_mapping(text):
             found.files.add(identify_file(path))
             found.gaps.append(describe_gap(Gap.ENCRYPTED, "values file", name))
             continue
@@ -167,10 +181,10 @@ def _has_values(path: str, chart: Chart, least_share: float = 0.5) -> bool:
     """Return whether a file has the name of a values file, or more than this share of its keys are the chart's."""
     if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
         return False
-    keys = _read_keys(_read(path))
+    keys = _read_keys(read_if_possible(path))
     if keys is None:
         return False
-    known = {"global", *chart.values, *(dependency.name for dependency in chart.dependencies)}
+    known = {"global", *chart.values, *chart.list_missing(), *(dependency.name for dependency in chart.dependencies)}
     is_named = is_values_file(path) or "values" in os.path.basename(path)
     return is_named or len(keys & known) > least_share * len(keys)
 
@@ -181,4 +195,6 @@ def _read_keys(text: str) -> frozenset[str] | None:
     if has_object(text):
         return None
     content = parse_mapping(text)
-    return None if is_chart_test(content) else frozenset(content)
+    if content.keys() >= {"apiVersion", "kind", "metadata"}:
+        return None
+    return None if is_chart_test(content) else frozenset(content or _TOP_KEY.findall(text))

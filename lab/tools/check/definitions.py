@@ -1,4 +1,4 @@
-"""Choose the CustomResourceDefinition that judges a custom resource."""
+"""Choose the CustomResourceDefinitions that judge a custom resource."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON
 from lab.manifest.workloads import Object, get_mapping, list_mappings
-from lab.tools.check.parts import Gap, Part, Role
+from lab.tools.check.parts import Part, Role
+from lab.tools.check.preparing import is_export
 
 GROUP_KIND = ("apiextensions.k8s.io", "CustomResourceDefinition")
 
@@ -38,6 +39,10 @@ class Definition:
         """Its name on the lab's server."""
         return f"{self.plural}.{self.prefix}{self.group}"
 
+    def serves(self, resource: Object) -> bool:
+        """Return whether it has the API version of a resource."""
+        return resource["apiVersion"].rpartition("/")[2] in self.versions
+
     def build(self) -> JSON:
         """Return the object to create."""
         written = self.copies[0].value
@@ -61,7 +66,7 @@ def _add_copy(part: Part, by_name: dict[tuple[str, str], list[Definition]]) -> N
     if not (spec.get("group") and names.get("kind") and names.get("plural")):
         return
     others = by_name.setdefault((str(spec["group"]), str(names["plural"])), [])
-    definition = next((other for other in others if other.spec == spec), None)
+    definition = next((other for other in others if _select_deciding(other.spec) == _select_deciding(spec)), None)
     if definition is None:
         served = [version for version in list_mappings(spec, "versions") if version.get("served")]
         definition = Definition(
@@ -77,25 +82,32 @@ def _add_copy(part: Part, by_name: dict[tuple[str, str], list[Definition]]) -> N
     definition.copies.append(part)
 
 
+def _select_deciding(spec: Object) -> list[object]:
+    """Return what decides about a custom resource. In an export, the rest has the defaults of the API server."""
+    return [get_mapping(spec, "names").get("kind"), spec.get("scope"), spec.get("versions")]
+
+
 class Definitions:
     """The definitions of an input, by the kind that they define."""
 
     def __init__(self, parts: Iterable[Part]) -> None:
         self._by_kind = group_pairs(((entry.group, entry.kind), entry) for entry in list_definitions(parts))
 
-    def choose(self, resource: Part) -> Definition | Gap:
-        """Return the only definition of a kind, or else the one that is nearer to the resource than all others."""
+    def choose(self, resource: Part) -> tuple[Definition, ...]:
+        """Return the nearest definitions of a resource's kind. An export never displaces one that would replace it."""
         candidates = self._by_kind.get(resource.group_kind, [])
         if len(candidates) < 2:
-            return candidates[0] if candidates else Gap.NO_DEFINITION
-        ranks = [max(rank_nearness(copy, resource) for copy in entry.copies) for entry in candidates]
-        if ranks.count(max(ranks)) > 1:
-            return Gap.DEFINITION_CONFLICT
-        return candidates[ranks.index(max(ranks))]
+            return tuple(candidates)
+        written = [entry for entry in candidates if not all(is_export(copy.value) for copy in entry.copies)]
+        nearest = _select_nearest(candidates, resource)
+        own = _select_nearest(written, resource)
+        is_replaced = any(entry in nearest and entry.serves(resource.value) for entry in own)
+        return tuple(own if is_replaced else dict.fromkeys([*own, *nearest]))
 
-    def list_copies(self, resource: Part) -> Sequence[Part]:
-        """Return a copy of each definition of a resource's kind."""
-        return [entry.copies[0] for entry in self._by_kind.get(resource.group_kind, ())]
+
+def _select_nearest(definitions: Sequence[Definition], resource: Part) -> list[Definition]:
+    ranks = {entry: max(rank_nearness(copy, resource) for copy in entry.copies) for entry in definitions}
+    return [entry for entry in definitions if ranks[entry] == max(ranks.values())]
 
 
 def rank_nearness(part: Part, other: Part) -> tuple[bool, int, bool, bool, bool]:

@@ -64,6 +64,11 @@ class Discovery:
         """Return whether a group is one of Kubernetes. The group of a CustomResourceDefinition must have a dot."""
         return "." not in group or group in self._groups
 
+    def list_versions(self, group: str, kind: str) -> list[str]:
+        """Return the API versions that serve a kind of Kubernetes: in its group, or else where it has moved."""
+        served = [version for version, own in self._resources if own == kind]
+        return [version for version in served if version.rpartition("/")[0] == group] or served
+
     def find(self, api_version: str, kind: str) -> Resource | None:
         """Return the resource of a kind, or None if the server does not serve it in this version."""
         return self._resources.get((api_version, kind))

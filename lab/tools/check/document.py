@@ -9,10 +9,17 @@ from lab.report.changes.wording import choose_example, write_title
 from lab.report.quantities import format_points
 from lab.report.subjects import Subject
 from lab.tools.check.answers import Answer
-from lab.tools.check.parts import Part
+from lab.tools.check.parts import Gap, Part
 from lab.tools.check.results import Result
 from lab.tools.check.verdict import Verdict
 from lab.tools.check.wording import WORDS
+
+_RELEASED_GAPS = {
+    Gap.REMOTE_BASE: Gap.BUILD_FAILED,
+    Gap.REMOTE_DEPENDENCY: Gap.CHART_FAILED,
+    Gap.NO_LONGER_RENDERS: Gap.CHART_FAILED,
+}
+"""Scripts know these under the more general name."""
 
 
 def build_document(verdict: Verdict) -> JSON:
@@ -30,7 +37,7 @@ def build_document(verdict: Verdict) -> JSON:
         "unanswered": [cell.label for cell in verdict.unanswered],
         "coverage": {"objects": coverage.total, "compared": coverage.compared},
         "entries": entries,
-        "not_judged": [_describe_gap(result) for result in verdict.results if result.gap],
+        "not_judged": [_describe_gap(result, verdict) for result in verdict.results if result.gap],
         "not_compared": [_describe_one_sided(own) for own in objects if len(own.answers) < len(verdict.versions)],
         "objects": list(map(_describe_answers, objects)),
         "pods": [_describe_answers(result) for result in judged if result.part.owner],
@@ -59,6 +66,7 @@ def _describe_change(change: Change, *, has_before: bool) -> JSON:
     return {
         **describe_subject(change.owner),
         "field_line": change.owner.find_line(keys),
+        "value_in": change.owner.trace(keys) or None,
         "quantity": change.name,
         "a": old if has_before else None,
         "b": new,
@@ -67,16 +75,22 @@ def _describe_change(change: Change, *, has_before: bool) -> JSON:
 
 
 def _describe_part(part: Part) -> JSON:
-    return {"name": part.title or part.noun, "file": part.file, "line": part.line, "values": part.values or None}
+    return {
+        "name": part.title or part.noun,
+        "file": part.file,
+        "line": part.line,
+        "values": part.values or None,
+        "overlay": part.overlay,
+    }
 
 
-def _describe_gap(result: Result) -> JSON:
+def _describe_gap(result: Result, verdict: Verdict) -> JSON:
     assert result.gap is not None
     return _describe_part(result.part) | {
-        "gap": result.gap.name.lower(),
+        "gap": _RELEASED_GAPS.get(result.gap, result.gap).name.lower(),
         "reason": WORDS[result.gap].reason,
         "error": result.detail or None,
-        "fails": result.fails,
+        "fails": verdict.is_failure(result.gap),
     }
 
 

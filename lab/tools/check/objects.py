@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from lab.manifest.read import Item, Problem
+from lab.manifest.read import Item, Problem, RenderedText, read
 from lab.manifest.workloads import Object, get_mapping
 from lab.tools.check.parts import Gap, Part, Role, Unit, get_name
 
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]\s*["']?(?:[\w./-]*v\d|[{$])""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")
 _TOP_HEADER = re.compile(r"""^(apiVersion:|[\s{]*"apiVersion")""", re.MULTILINE)
+_HEADER_KEY = re.compile(r"""(apiVersion|kind|metadata)(?:["'\s]|\x1b\[[\d;]*m)*:""")
 _SECRET = re.compile(r"""\bkind["']?\s*:\s*["']?secret\b""", re.IGNORECASE)
 _TOOL_VERSIONS = ("kustomize.config.k8s.io/", "builtin", "skaffold/")
 """These configure Kustomize and Skaffold, and are never sent to a cluster."""
@@ -25,7 +27,6 @@ class Origin:
 
     name: str
     file: str
-    excludable: str
     unit: Unit
     role: Role = Role.DEPLOYED
     values: str = ""
@@ -43,39 +44,53 @@ def has_object(text: str) -> bool:
     return "apiVersion" in text and bool(_TOP_HEADER.search(text) and _KIND.search(text))
 
 
-def list_parts(documents: Iterable[Item | Problem], origin: Origin, namespace: str | None) -> Iterator[Part]:
-    """Yield a part for each object and for the first error. ``namespace`` is that of ``-n``.
+def is_meant_as_manifest(text: str) -> bool:
+    """Return whether a text that does not parse has two keys of a header, however it is indented, cut or coloured.
 
-    An object is identified by its kind and its position, because a chart can generate a random name.
+    A template needs a header at its top level, because the values of helmfile can have nested objects.
     """
+    return has_object(text) or ("{{" not in text and len(set(_HEADER_KEY.findall(text))) > 1)
+
+
+def list_parts(documents: Iterable[Item | Problem], origin: Origin, namespace: str | None) -> Iterator[Part]:
+    """Yield a part for each object and each error. A template gets one. ``namespace`` is that of ``-n``."""
     occurrences: Counter[str] = Counter()
     has_error = False
     for document in documents:
         if isinstance(document, Problem):
-            if not has_error:
+            if not (has_error and (document.is_template or document.harmless)):
                 yield _describe_error(document, origin)
             has_error = True
         elif _is_meant_as_object(document):
             kind = str(document.value.get("kind") or document.kind or "An object")
-            occurrences[kind] += 1
-            yield _describe_object(document, f"{origin.name}: {kind} {occurrences[kind]}", kind, origin, namespace)
+            key = f"{origin.name}: {kind} {_get_namespace(document.value) or ''}/{get_name(document.value)}"
+            occurrences[key] += 1
+            yield _describe_object(document, f"{key} {occurrences[key]}", kind, origin, namespace)
+
+
+@functools.cache
+def read_rendered(text: str, file: str) -> list[Item | Problem]:
+    """Return the objects of a document of helm or Kustomize. Most are the same for all versions and overlays."""
+    return list(read(RenderedText(text), file))
 
 
 def _describe_error(problem: Problem, origin: Origin) -> Part:
     """The parser can quote the text that it stumbles over."""
     is_secret = problem.source is not None and _SECRET.search(problem.source.text) is not None
     detail = "not YAML" if is_secret else problem.text
-    if problem.is_template and not origin.unit.is_rendered:
+    if problem.harmless:
+        gap = Gap.NO_OBJECT
+        detail = "not YAML"
+    elif problem.is_template and not origin.unit.is_rendered:
         gap = Gap.TEMPLATE
         detail = ""
     else:
         gap = Gap.UNREADABLE
     return Part(
-        key=f"{origin.name}: error",
+        key=f"{origin.name}: error {problem.line}",
         noun="file",
         file=origin.file,
         line=problem.line,
-        excludable=origin.excludable,
         gap=gap,
         detail=detail,
     )
@@ -86,11 +101,11 @@ def _has_header(obj: Object) -> bool:
 
 
 def _is_meant_as_object(item: Item) -> bool:
-    """Values files and the settings of most other tools have no header. An object with a name may have half of one."""
+    """Values files and the settings of most other tools have no header. A manifest may have half of one."""
     obj = item.value
     if not _has_header(obj):
         has_half = "apiVersion" in obj or "kind" in obj or item.kind is not None
-        return has_half and "name" in get_mapping(obj, "metadata")
+        return has_half and ("metadata" in obj or "spec" in obj)
     is_kubeconfig = (obj["apiVersion"], obj["kind"]) == ("v1", "Config")
     return not is_kubeconfig and not obj["apiVersion"].startswith(_TOOL_VERSIONS)
 
@@ -104,8 +119,9 @@ def _describe_object(item: Item, key: str, kind: str, origin: Origin, selected: 
         line=item.first_line,
         title=f"{kind} {get_name(item.value) or 'without a name'}",
         values=origin.values,
-        excludable=origin.excludable,
+        source=origin.name,
         item=item,
+        written=item,
         unit=origin.unit,
         namespace=written or selected,
         names_namespace=written is not None and not origin.unit.is_chart,
@@ -127,6 +143,10 @@ def _find_gap(part: Part, selected: str | None) -> Gap | None:
         return Gap.OTHER_NAMESPACE
     if get_mapping(part.value, "sops"):
         return Gap.ENCRYPTED
+    if "$patch" in part.value and part.role is Role.MAYBE_PATCH:
+        return Gap.PATCH
     if not _has_header(part.value):
+        if "name" not in get_mapping(part.value, "metadata"):
+            return Gap.NO_OBJECT
         return Gap.NO_HEADER if part.role is Role.DEPLOYED else Gap.PATCH
     return None

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lab.manifest.workloads import Object
 from lab.tools.check import gitops
 from lab.tools.check.definitions import Definition, Definitions
-from lab.tools.check.parts import Gap, Part
+from lab.tools.check.parts import Part
 from lab.tools.check.pods import derive_pods
 from lab.tools.check.reading import Input
 from lab.tools.check.rendering import Rendering
@@ -23,8 +23,8 @@ class Submission:
     obj: Object
     namespace: str | None = None
     scope: Scope
-    definition: Definition | Gap = Gap.NO_DEFINITION
-    """The one that serves its kind if Kubernetes does not, or why there is none."""
+    definitions: tuple[Definition, ...] = ()
+    """Each of them judges it, unless Kubernetes serves its kind."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +42,7 @@ def plan_questions(source: Input, renderings: Sequence[Rendering] = ()) -> Quest
     objects = [*source.parts, *(part for rendering in renderings for part in rendering.parts)]
     parts = [*objects, *derive_pods(objects), *gitops.list_gaps(objects, source.selection.listing.paths)]
     scopes = ScopeIndex(source, objects)
-    definitions = Definitions([*objects, *source.repeated])
+    definitions = Definitions(objects)
     submissions = []
     for part in parts:
         if part.gap is None:
@@ -51,7 +51,7 @@ def plan_questions(source: Input, renderings: Sequence[Rendering] = ()) -> Quest
                 obj=part.value,
                 namespace=part.namespace,
                 scope=scopes.find(part),
-                definition=definitions.choose(part),
+                definitions=definitions.choose(part),
             )
             submissions.append(submission)
     return Questions(parts=parts, renderings=renderings, submissions=submissions, definitions=definitions)

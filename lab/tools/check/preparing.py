@@ -29,12 +29,17 @@ def build_request(written: Object) -> JSON:
     obj: JSON = json.loads(json.dumps(convert_numerals(written), default=str))
     metadata = _get_part(obj, "metadata")
     _get_part(metadata, "annotations").pop(LAST_APPLIED, None)
-    is_export = bool(metadata.get("uid") or metadata.get("resourceVersion"))
-    if is_export:
+    if is_export(obj):
         _remove_stored_fields(obj)
     if _is_core(obj, "Service"):
         _remove_addresses(_get_part(obj, "spec"))
     return obj
+
+
+def is_export(obj: Object) -> bool:
+    """Return whether an object was read from a cluster."""
+    metadata = get_mapping(obj, "metadata")
+    return bool(metadata.get("uid") or metadata.get("resourceVersion"))
 
 
 def _get_part(obj: JSON, key: str) -> JSON:

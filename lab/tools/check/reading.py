@@ -3,25 +3,30 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest.read import MANIFEST_SUFFIXES, Item, find_files, identify_file, is_special_file, read
+from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, find_files, identify_file, is_special_file, read
 from lab.tools.check import builds, charts
-from lab.tools.check.objects import Origin, has_object, list_parts, mentions_object
+from lab.tools.check.objects import Origin, has_object, is_meant_as_manifest, list_parts, mentions_object
 from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap
 from lab.tools.common import fragments
+from lab.tools.helm.dependencies import Downloader
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.inputs.listing import ARCHIVES, ListedFile, Listing, is_manifest, is_text_file
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations, find_file_name
+from lab.tools.kustomize.program import Kustomize, KustomizeBuild
+from lab.tools.kustomize.references import References
 
 _STDIN = "<stdin>"
 _TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
 _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
-_VAULT = "$ANSIBLE_VAULT;"
+_CONTENT = re.compile(r"^\s*\w", re.MULTILINE)
+_KEY = re.compile(r"""[A-Za-z]\S*\s*:(?:\s|$)""")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +37,7 @@ class Selection:
     namespace: str | None = None
     values: Sequence[ValuesFile] = ()
     renders: bool = True
+    downloader: Downloader | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,8 +46,6 @@ class Input:
 
     selection: Selection
     parts: Sequence[Part]
-    repeated: Sequence[Part]
-    """See :class:`lab.tools.check.builds.Builds`."""
     charts: Sequence[charts.ChartInput]
     kustomizations: Kustomizations
 
@@ -58,31 +62,46 @@ def require_paths(paths: Sequence[str]) -> None:
             raise UsageError(f"{format_file_name(path)}: there is no such file or directory")
 
 
+def require_namespace(name: str | None) -> None:
+    """Raise UsageError unless the value of ``-n`` can be the name of a namespace."""
+    if name is not None and not re.fullmatch("(?!-)[a-z0-9-]{1,63}(?<!-)", name):
+        raise UsageError(f"-n {name!r} cannot be a namespace: pass one name of a-z, 0-9 and inner hyphens, or omit -n")
+
+
 def read_input(selection: Selection, find_kubectl: Callable[[], str]) -> Input:
     """Read the files, and build the kustomizations."""
     listing = selection.listing
-    found_charts = charts.find_charts(listing, selection.values)
+    found_charts = charts.find_charts(listing, selection.values, selection.downloader)
     files = [listed for listed in listing.files.values() if not found_charts.covers(listed)]
     kustomizations = Kustomizations(listed.path for listed in files)
     folders = _list_kustomizations(files, kustomizations, listing)
-    built = builds.Builds()
-    unrendered = []
-    if not selection.renders:
+    buildable = [folder for folder in folders if selection.renders and not kustomizations.is_component(folder)]
+    unbuilt = [KustomizeBuild(folder=own, references=References(own)) for own in folders if own not in buildable]
+    built = builds.Builds(_build(buildable, selection, find_kubectl), unbuilt, listing)
+    kustomizations.replace_roots({build.folder for build in built.built}, {})
+    if selection.renders:
+        unused = [component for component in unbuilt if not built.is_included(component)]
+        unrendered = [describe_gap(Gap.COMPONENT, "component", component.folder) for component in unused]
+    else:
         unrendered = [*_list_unbuilt(folders, kustomizations), *found_charts.list_unrendered()]
-    elif folders:
-        built = builds.build_all(folders, kustomizations, listing, find_kubectl(), selection.namespace)
-        kustomizations.replace_roots(built.built_roots, {})
     reader = _FileReader(selection, kustomizations, built, folders, found_charts)
     parts = [part for listed in files for part in reader.read(listed)]
-    parts += [*built.parts, *unrendered, *found_charts.gaps, *_list_unentered(listing)]
+    parts += [*built.list_parts(selection.namespace), *unrendered, *found_charts.gaps, *_list_unentered(listing)]
     parts += [describe_gap(Gap.UNREADABLE, "folder", entry.file, entry.text) for entry in listing.problems]
     return Input(
         selection=selection,
         parts=parts,
-        repeated=built.repeated,
         charts=found_charts.inputs if selection.renders else (),
         kustomizations=kustomizations,
     )
+
+
+def _build(folders: Sequence[str], selection: Selection, find_kubectl: Callable[[], str]) -> list[KustomizeBuild]:
+    if not folders:
+        return []
+    may_read = selection.listing.contains
+    program = Kustomize(kubectl=find_kubectl(), may_read=may_read, downloader=selection.downloader, traces_origins=True)
+    return program.build_all(folders)
 
 
 def _list_kustomizations(files: Sequence[ListedFile], kustomizations: Kustomizations, listing: Listing) -> list[str]:
@@ -144,12 +163,25 @@ class _FileReader:
 
     def read(self, listed: ListedFile) -> list[Part]:
         """Return the parts of a file, unless a kustomization stands for it."""
-        path, is_named = listed
+        path = listed.path
         file = _STDIN if path == "-" else format_file_name(os.path.normpath(path))
-        is_built = identify_file(path) in self._built.built_files
-        if is_built or (path != "-" and self._kustomizations.find_owner(path)):
+        key = identify_file(path)
+        built = self._built
+        if key in built.data:
+            return [part for part in self._read_file(listed, file) if part.is_object]
+        if key in built.used and key not in built.shared:
             return []
-        if not is_named and not is_manifest(file):
+        is_owned = path != "-" and self._kustomizations.find_owner(path)
+        if is_owned and (key not in built.patches or os.path.basename(path) in NAMES) and key not in built.resources:
+            return []
+        parts = self._read_file(listed, file)
+        if key in built.patches:
+            return [replace(part, gap=Gap.PATCH) if part.is_object else part for part in parts]
+        return parts
+
+    def _read_file(self, listed: ListedFile, file: str) -> list[Part]:
+        path, is_named = listed
+        if not is_named and not is_manifest(file) and identify_file(path) not in self._built.resources:
             return _describe_other_file(path, file)
         if not is_named and is_special_file(path):
             return [describe_gap(Gap.UNREADABLE, "file", file, "not a regular file; name it as an argument to read it")]
@@ -162,21 +194,31 @@ class _FileReader:
         return self._read_text(text, listed, file)
 
     def _read_text(self, text: str, listed: ListedFile, file: str) -> list[Part]:
-        if text.startswith(_VAULT):
+        if text.startswith(charts.VAULT):
             return [describe_gap(Gap.ENCRYPTED, "file", file)]
         if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
             return [describe_gap(Gap.OTHER_FORMAT, "file", file)]
-        # A values file or a workflow can have a syntax error too, and even a nested object.
-        must_parse = listed.named or has_object(text) or os.path.basename(file) in NAMES
-        documents = list(read(text, file)) if must_parse or "apiVersion" in text or "kind" in text else []
-        if not must_parse:
-            documents = [document for document in documents if isinstance(document, Item)]
-        parts = list(list_parts(documents, self._build_origin(listed, file), self._selection.namespace))
-        if self._is_unused_patch(listed):
-            return [replace(part, gap=Gap.PATCH, detail="") for part in parts]
-        if not parts and not self._selection.values and self._charts.may_be_values(listed.path):
+        if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
+            return []
+        documents = list(read(text, file))
+        has_error = any(isinstance(document, Problem) for document in documents)
+        if has_error and not self._must_parse(text, listed):
+            documents = [replace(own, harmless=True) if isinstance(own, Problem) else own for own in documents]
+        if parts := list(list_parts(documents, self._build_origin(listed, file), self._selection.namespace)):
+            return parts
+        if self._may_be_values(listed):
             return [describe_gap(Gap.VALUES_UNUSED, "values file", file)]
-        return parts
+        # A failed download or a pointer of Git LFS is valid YAML.
+        is_stray_text = _CONTENT.search(text) and not _KEY.search(text)
+        return [describe_gap(Gap.NO_OBJECT, "file", file)] if is_stray_text else []
+
+    def _must_parse(self, text: str, listed: ListedFile) -> bool:
+        """Return whether a syntax error fails the check. One in a workflow, for example, is only named."""
+        is_values = "{{" not in text and self._may_be_values(listed)
+        return listed.named or os.path.basename(listed.path) in NAMES or is_meant_as_manifest(text) or is_values
+
+    def _may_be_values(self, listed: ListedFile) -> bool:
+        return not self._selection.values and self._charts.may_be_values(listed.path)
 
     def _build_origin(self, listed: ListedFile, file: str) -> Origin:
         inclusions = self._kustomizations.find_inclusions(listed.path)
@@ -185,32 +227,25 @@ class _FileReader:
         return Origin(
             name=file,
             file=file,
-            excludable="" if listed.path == "-" else file,
             unit=Unit(name=file, folder=os.path.dirname(file) or "."),
             role=self._choose_role(listed),
             forced_namespace=selected if selected in namespaces else namespaces[0],
         )
 
     def _choose_role(self, listed: ListedFile) -> Role:
+        key = identify_file(listed.path)
+        if key in self._built.data or key in self._built.used:
+            return Role.BASE
         if listed.named:
             return Role.DEPLOYED
-        if identify_file(listed.path) in self._built.unbuilt_files:
-            return Role.BASE
-        if self._is_left_out(listed.path) or fragments.is_patch_file(listed.path):
+        if key in self._built.resources:
+            return Role.BASE if self._selection.renders else Role.DEPLOYED
+        if self._is_near_kustomization(listed.path) or fragments.is_patch_file(listed.path):
             return Role.MAYBE_PATCH
         return Role.DEPLOYED
 
-    def _is_unused_patch(self, listed: ListedFile) -> bool:
-        """Return whether a file has the name and the place of a patch. The server may still find it complete."""
-        folder = os.path.dirname(os.path.abspath(listed.path))
-        is_in_place = folder in self._folders or fragments.is_patch_file(folder)
-        is_patch = is_in_place and fragments.is_patch_file(listed.path)
-        return is_patch and not listed.named and self._is_left_out(listed.path)
-
-    def _is_left_out(self, path: str) -> bool:
-        """Return whether a file lies in the directory of a kustomization, and none includes it."""
-        if identify_file(path) in self._built.unbuilt_files or self._kustomizations.is_included(path):
-            return False
+    def _is_near_kustomization(self, path: str) -> bool:
+        """Return whether a file lies in the directory of a kustomization, or below it."""
         folder = os.path.abspath(path)
         while (parent := os.path.dirname(folder)) != folder:
             if parent in self._folders:

@@ -2,35 +2,40 @@
 
 from __future__ import annotations
 
-import functools
 import os
+import re
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from pathlib import Path
 
+from lab.core.files import write_atomically
 from lab.core.formatting import group_pairs
 from lab.core.texts import format_file_name
-from lab.manifest.read import Item, Problem, RenderedText, identify_file, read
-from lab.tools.check import capabilities, secrets
+from lab.manifest.read import identify_file
+from lab.tools.check import capabilities
 from lab.tools.check.charts import ChartInput, Variant
 from lab.tools.check.definitions import Definition, list_definitions
 from lab.tools.check.discovery import Discovery
-from lab.tools.check.objects import Origin, list_parts
+from lab.tools.check.objects import Origin, list_parts, read_rendered
 from lab.tools.check.parts import Gap, Part, Role, Unit, describe_gap
 from lab.tools.check.reading import Input, Selection
 from lab.tools.common import programs
-from lab.tools.common.unevaluated import INSTALLATIONS, UnevaluatedReason
+from lab.tools.common.programs import ToolFailure, ToolResult
 from lab.tools.helm import copies
 from lab.tools.helm.accounting import is_excluded
-from lab.tools.helm.chart import Location
+from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.charts import CHART_FILE
 from lab.tools.helm.command import split_by_template
+from lab.tools.helm.errors import explain_error
 from lab.tools.helm.schemas import may_fetch_schema
 
-_MISSING_DEPENDENCY = "missing in charts/"
+_EMPTY_CHART = "apiVersion: v2\nname: empty\nversion: 1.0.0\n"
+_PLACEHOLDER = "release-name"
+_MAX_RELEASE_NAME = 53
+_SHARED_NAME = re.compile(r"contains \S+ \S*[Rr]elease\.?Name")
+"""The rule of `helm create`: the name of the release stands alone if it contains that of the chart."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +46,8 @@ class Rendering:
     variant: Variant
     parts: Sequence[Part] = ()
     error: str = ""
+    gap: Gap | None = None
+    """The cause of that error, unless it is a template or the schema of the values."""
 
 
 def render_charts(source: Input, discovery: Discovery) -> list[Rendering]:
@@ -68,51 +75,84 @@ def _render(
 ) -> dict[str, list[Rendering]]:
     if not charts:
         return {}
-    renderings = []
-    with ExitStack() as stack:
-        kubeconfig = stack.enter_context(capabilities.serve(discovery, definitions))
-        root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-charts-")))
-        jobs: list[tuple[ChartInput, Variant, Path]] = []
-        commands = []
+    renderings = {}
+    with capabilities.serve(discovery, definitions) as kubeconfig:
         for chart in charts:
-            path = stack.enter_context(copies.complete(chart.chart)) or os.path.abspath(chart.folder)
-            command = _format_command(chart, path, kubeconfig, selection.namespace)
-            for variant in chart.variants:
-                output = root / str(len(jobs))
-                jobs.append((chart, variant, output))
-                values = [f"--values={os.path.abspath(file.path)}" for file in variant.files]
-                commands.append([*command, *values, f"--output-dir={output}"])
-        for (chart, variant, output), result in zip(jobs, programs.run_all(commands), strict=True):
+            failure = chart.failure
+            try:
+                if failure is None:
+                    renderings[chart.folder] = _render_chart(chart, selection, kubeconfig)
+            except ToolFailure as error:
+                failure = error.result
+            except OSError as error:
+                failure = ToolResult.from_os_error(error)
+            if failure:
+                gap = Gap.from_fault(failure.fault) if failure.fault else Gap.CHART_FAILED
+                renderings[chart.folder] = _fail_all(chart, failure.error, gap)
+    return renderings
+
+
+def _fail_all(chart: ChartInput, error: str, gap: Gap) -> list[Rendering]:
+    return [Rendering(chart=chart.folder, variant=variant, error=error, gap=gap) for variant in chart.variants]
+
+
+def _render_chart(chart: ChartInput, selection: Selection, kubeconfig: Path) -> list[Rendering]:
+    if missing := chart.chart.list_missing():
+        return _fail_all(chart, f"missing in charts/ directory: {', '.join(missing)}", Gap.REMOTE_DEPENDENCY)
+    with copies.complete(chart.chart) as copy, tempfile.TemporaryDirectory(prefix="lab-charts-") as folder:
+        command = _format_command(chart, copy or os.path.abspath(chart.folder), kubeconfig, selection.namespace)
+        outputs = {Path(folder, str(number)): variant for number, variant in enumerate(chart.variants)}
+        commands = [[*command, *_format_values(own), f"--output-dir={output}"] for output, own in outputs.items()]
+        renderings = []
+        for (output, variant), result in zip(outputs.items(), programs.run_all(commands), strict=True):
             if result.error:
-                renderings.append(Rendering(chart=chart.folder, variant=variant, error=_explain(result, variant)))
+                error = explain_error(result.error, chart.chart, variant.files)
+                gap = _classify(result, variant, Path(folder, "empty"))
+                renderings.append(Rendering(chart=chart.folder, variant=variant, error=error, gap=gap))
             else:
                 parts = list(_read_output(output, chart, variant, selection))
                 renderings.append(Rendering(chart=chart.folder, variant=variant, parts=parts))
-    return group_pairs((rendering.chart, rendering) for rendering in renderings)
+    return renderings
+
+
+def _format_values(variant: Variant) -> list[str]:
+    return [f"--values={os.path.abspath(file.path)}" for file in variant.files]
+
+
+def name_release(chart: Chart) -> str:
+    """Return the name of the chart, or its start. Helm's placeholder can make the name of an object too long."""
+    is_shared = any(_SHARED_NAME.search(text) for part, _ in chart.walk() for text in part.templates.values())
+    length = _MAX_RELEASE_NAME if is_shared else len(_PLACEHOLDER)
+    return re.sub("[^a-z0-9]+", "-", chart.name.lower())[:length].lstrip("-0123456789").rstrip("-") or "release"
 
 
 def _format_command(chart: ChartInput, path: str, kubeconfig: Path, namespace: str | None) -> list[str]:
     """``--validate`` makes helm ask the cluster. With ``--output-dir``, helm does not go on to judge the objects."""
     command = ["helm", "template", path, "--validate", f"--kubeconfig={kubeconfig}", "--include-crds"]
+    command.append(f"--name-template={name_release(chart.chart)}")
     command.append(f"--namespace={namespace or 'default'}")
     if may_fetch_schema(chart.chart):
         command.append("--skip-schema-validation")
     return command
 
 
-def _explain(result: programs.ToolResult, variant: Variant) -> str:
-    if not result.has_run:
-        return f"{result.error}; {INSTALLATIONS[UnevaluatedReason.CHART]}"
-    error = secrets.hide_quotations(result.error)
-    for file in variant.files:
-        error = error.replace(file.path, file.name)
-    return f"{error}; run helm dependency build" if _MISSING_DEPENDENCY in error else error
+def _classify(result: ToolResult, variant: Variant, empty_chart: Path) -> Gap | None:
+    """Return the cause of an error. Values are unreadable if helm refuses them for a chart without templates too."""
+    if variant.files and not result.fault:
+        write_atomically(empty_chart / CHART_FILE, _EMPTY_CHART)
+        [result] = programs.run_all([["helm", "template", str(empty_chart), *_format_values(variant)]])
+    if result.fault:
+        return Gap.from_fault(result.fault)
+    return Gap.UNREADABLE if variant.files and result.error else None
 
 
 def _read_output(output: Path, chart: ChartInput, variant: Variant, selection: Selection) -> Iterator[Part]:
     name = f"{chart.folder} with {variant.name}" if variant.files else chart.folder
     sources = frozenset([os.path.realpath(chart.folder)])
-    unit = Unit(name=name, folder=chart.folder, is_rendered=True, is_chart=True, workload_sources=sources)
+    settings = (*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name)
+    unit = Unit(
+        name=name, folder=chart.folder, is_rendered=True, is_chart=True, workload_sources=sources, settings=settings
+    )
     # Without another rendering to tell it from, an entry need not repeat the values of -f.
     values = "" if selection.values else variant.name
     for path in sorted(path for path in output.rglob("*") if path.is_file()):
@@ -126,13 +166,12 @@ def _read_output(output: Path, chart: ChartInput, variant: Variant, selection: S
         origin = Origin(
             name=f"{name}: {template}",
             file=file,
-            excludable=values or file,
             unit=unit,
             role=variant.role,
             values=values,
         )
         texts = [text for _, text in split_by_template(path.read_text(encoding="utf-8", errors="replace"))]
-        documents = [document for text in texts for document in _read_document(text, file)]
+        documents = [document for text in texts for document in read_rendered(text, file)]
         yield from list_parts(documents, origin, selection.namespace)
 
 
@@ -143,12 +182,6 @@ def _locate(chart: ChartInput, template: str) -> Location:
         if template.startswith(prefix):
             return part.location.join(template.removeprefix(prefix))
     return chart.chart.location.join(CHART_FILE)
-
-
-@functools.cache
-def _read_document(text: str, file: str) -> list[Item | Problem]:
-    """Most documents are the same for all versions and values, and a CustomResourceDefinition can have a megabyte."""
-    return list(read(RenderedText(text), file))
 
 
 def _relate_variants(renderings: Sequence[Rendering]) -> list[Rendering]:
@@ -172,13 +205,13 @@ def _relate_variants(renderings: Sequence[Rendering]) -> list[Rendering]:
     defaults = []
     for part in related[0].parts:
         is_base = _identify_slot(part) in changed and part.key not in repeated
-        defaults.append(replace(part, role=Role.BASE, excludable="") if is_base else part)
+        defaults.append(replace(part, role=Role.BASE) if is_base else part)
     return [replace(related[0], parts=defaults), *related[1:]]
 
 
-def _identify_slot(part: Part) -> str:
-    """Return the template, the kind and the position of an object."""
-    return part.key.removeprefix(part.unit.name) if part.unit else part.key
+def _identify_slot(part: Part) -> tuple[str, object]:
+    """Return the template and the kind of an object. Other values can give it another name."""
+    return part.source.removeprefix(part.unit.name) if part.unit else part.key, part.value.get("kind")
 
 
 def list_gaps(by_version: Mapping[str, Sequence[Rendering]]) -> Iterator[Part]:
@@ -191,12 +224,16 @@ def list_gaps(by_version: Mapping[str, Sequence[Rendering]]) -> Iterator[Part]:
         renderings = [rendering for history in variants for rendering in history.values()]
         if not any(rendering.parts or rendering.error for rendering in renderings):
             yield describe_gap(Gap.EMPTY, "Helm chart", chart)
-        elif all(_get_last(history).error for history in variants):
-            is_deployed = renderings[0].variant.role is Role.DEPLOYED
+            continue
+        failures = list(filter(None, map(_describe_variant, variants)))
+        if len(failures) == len(variants) and len({part.gap for part in failures}) == 1:
+            # All values have failed for one reason, which is thus the chart's.
+            failures = failures[:1]
+        is_deployed = renderings[0].variant.role is Role.DEPLOYED
+        if all(_get_last(history).error for history in variants) and failures[0].gap is Gap.VALUES_FAILED:
             gap = Gap.CHART_FAILED if is_deployed else Gap.INCOMPLETE_BASE
-            yield describe_gap(gap, "Helm chart", chart, _describe_error(variants[0]))
-        else:
-            yield from filter(None, map(_describe_variant, variants))
+            failures[0] = describe_gap(gap, "Helm chart", chart, failures[0].detail)
+        yield from failures
 
 
 def _get_last(history: Mapping[str, Rendering]) -> Rendering:
@@ -212,12 +249,13 @@ def _describe_error(history: Mapping[str, Rendering]) -> str:
 
 
 def _describe_variant(history: Mapping[str, Rendering]) -> Part | None:
-    """Other values of the chart work. So a failure is harmless, unless these values worked on an earlier version."""
+    """Return the part for values with which a chart does not render on some version."""
     if not any(rendering.error for rendering in history.values()):
         return None
     is_new = any(new.error and not old.error for old, new in pairwise(history.values()))
-    gap = Gap.CHART_FAILED if is_new else Gap.VALUES_FAILED
+    causes = (rendering.gap for rendering in history.values() if rendering.gap)
+    gap = next(causes, Gap.NO_LONGER_RENDERS if is_new else Gap.VALUES_FAILED)
     last = _get_last(history)
-    if last.variant.files:
+    if last.variant.files and gap not in (Gap.CHART_FAILED, Gap.REMOTE_DEPENDENCY):
         return describe_gap(gap, "values file", last.variant.name, _describe_error(history))
     return describe_gap(gap, "Helm chart", last.chart, _describe_error(history))

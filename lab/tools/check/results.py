@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
+from itertools import pairwise
 
-from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
 from lab.manifest.workloads import get_mapping
 from lab.tools.check import rendering
 from lab.tools.check.answers import Answer, Outcome
+from lab.tools.check.pairing import pair_parts
 from lab.tools.check.parts import Gap, Part, Role
 from lab.tools.check.planning import Questions
+from lab.tools.common.fragments import is_patch_file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,22 +39,13 @@ class Result:
     is_rendered_differently: bool = False
     """If so, the differences between the stored objects are the chart's."""
 
-    @property
-    def fails(self) -> bool:
-        """Whether it was not judged, and may hide a rejection."""
-        return self.gap is not None and self.gap.fails
-
 
 def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
     """Return the results in the order of the input. The versions must be in their order."""
-    copies: dict[str, dict[Cell, Part]] = {}
-    for cell, exchange in exchanges.items():
-        for part in exchange.questions.parts:
-            copies.setdefault(part.key, {})[cell] = part
-    results: dict[str, Result] = {}
-    for key, parts in copies.items():
-        results[key] = _judge(parts, exchanges)
-    kept = [result for key, result in results.items() if not _is_repetition(copies[key], results)]
+    questions = {cell: exchange.questions.parts for cell, exchange in exchanges.items()}
+    judged = [(parts, _judge(parts, exchanges)) for parts in pair_parts(questions)]
+    results = {part.key: result for parts, result in judged for part in parts.values()}
+    kept = [result for parts, result in judged if not _is_repetition(parts, results)]
     # A workload that only repeats another one still decides about its pod.
     kept = [own for result in kept for own in _separate_from_owner(result, results)]
     renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
@@ -64,19 +58,23 @@ def list_new_causes(old: Answer | None, new: Answer) -> list[Cause]:
     So a placeholder such as ``${VERSION}`` in a label, which both versions reject, hides no new rejection of a port.
     A field that was unknown, and whose value is now invalid, is new: a client without strict validation got it through.
     """
-    known = group_pairs((_identify(cause), cause) for cause in old.causes) if old else {}
+    known = old.causes if old else ()
     added = []
     for cause in new.causes:
-        earlier = known.get(_identify(cause), [])
+        earlier = [other for other in known if _has_same_subject(other, cause)]
         is_reworded = any(other not in new.causes for other in earlier)
         if cause not in earlier and not is_reworded:
             added.append(cause)
     return added
 
 
-def _identify(cause: Cause) -> tuple[str, str]:
-    is_about_value = cause.field and cause.type != UNKNOWN_FIELD
-    return cause.field, "" if is_about_value else cause.type
+def _has_same_subject(old: Cause, new: Cause) -> bool:
+    """Return whether two causes are about one field. Its path may gain or lose an index, but not change one."""
+    if not old.field or UNKNOWN_FIELD in (old.type, new.type):
+        return (old.field, old.type) == (new.field, new.type)
+    shorter, longer = sorted((old.field, new.field), key=len)
+    pattern = r"\.".join(rf"{re.escape(step)}(?:\[\d+\])*" for step in shorter.split("."))
+    return re.fullmatch(pattern, longer) is not None
 
 
 def _leave_unjudged(part: Part) -> Result:
@@ -85,7 +83,7 @@ def _leave_unjudged(part: Part) -> Result:
 
 def _judge(parts: Mapping[Cell, Part], exchanges: Mapping[Cell, Exchange]) -> Result:
     *_, part = parts.values()
-    answers = {cell: exchanges[cell].answers[part.key] for cell, own in parts.items() if own.gap is None}
+    answers = {cell: exchanges[cell].answers[own.key] for cell, own in parts.items() if own.gap is None}
     if part.gap:
         return _leave_unjudged(part)
     is_different = any(own.item is not part.item and own.value != part.value for own in parts.values())
@@ -98,22 +96,25 @@ def _judge(parts: Mapping[Cell, Part], exchanges: Mapping[Cell, Exchange]) -> Re
 
 
 def _find_gap(part: Part, answers: Mapping[Cell, Answer], cells: Sequence[Cell]) -> Gap | None:
-    """A kind that only some versions know is rejected by the others."""
+    """Return why the answers are no verdict, which a new rejection always is."""
     outcomes = {answer.outcome for answer in answers.values()}
-    is_validated = Outcome.JUDGED in outcomes
+    is_validated = bool(outcomes & {Outcome.JUDGED, Outcome.AMBIGUOUS})
     if Outcome.FAILED in outcomes:
         return Gap.NO_VERDICT
-    if Outcome.AMBIGUOUS in outcomes:
-        return Gap.DEFINITION_CONFLICT
     if Outcome.DEFINITION_REFUSED in outcomes:
         return Gap.DEFINITION_REFUSED
+    if is_validated and any(list_new_causes(old, new) for old, new in pairwise(answers.values())):
+        return None
+    if Outcome.AMBIGUOUS in outcomes:
+        return Gap.DEFINITION_CONFLICT
     if not is_validated and not get_mapping(part.value, "metadata"):
         return Gap.TOOL_SETTINGS if all(answer.status is None for answer in answers.values()) else Gap.NOT_VALIDATED
     if outcomes == {Outcome.UNDEFINED}:
         return Gap.NO_DEFINITION
-    if part.role is Role.MAYBE_PATCH and all(map(_is_incomplete, answers.values())):
+    is_patch = all(map(_is_incomplete, answers.values())) if is_validated else is_patch_file(part.file)
+    if part.role is Role.MAYBE_PATCH and is_patch:
         return Gap.PATCH
-    if part.role is Role.BASE and _is_always_rejected_alike(list(answers.values())):
+    if part.role is Role.BASE and cells[0] in answers and all(answer.causes for answer in answers.values()):
         return Gap.INCOMPLETE_BASE
     # With one version, it is a rejection like any other.
     if not is_validated and len(cells) > 1 and cells[-1] in answers:
@@ -125,20 +126,15 @@ def _is_incomplete(answer: Answer) -> bool:
     return any(cause.type == REQUIRED for cause in answer.causes)
 
 
-def _is_always_rejected_alike(answers: Sequence[Answer]) -> bool:
-    first = answers[0]
-    return all(answer.causes and not list_new_causes(first, answer) for answer in answers)
-
-
 def _explain(gap: Gap, result: Result, questions: Questions) -> str:
     if gap is Gap.DEFINITION_CONFLICT:
-        places = [copy.subject.cite() for copy in questions.definitions.list_copies(result.part)]
+        places = [entry.copies[0].subject.cite() for entry in questions.definitions.choose(result.part)]
         return " or ".join(places)
     if gap is Gap.NO_VERDICT:
         cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is Outcome.FAILED)
         return f"{cell.label}: {_join(answer.causes)}"
     *_, last = result.answers.values()
-    if gap is not Gap.NOT_VALIDATED:
+    if gap not in (Gap.NOT_VALIDATED, Gap.INCOMPLETE_BASE):
         return ""
     has_variable = last.status == HTTPStatus.BAD_REQUEST and "${" in str(result.part.value)
     return f"{_join(last.causes)}; substitute its variables first" if has_variable else _join(last.causes)

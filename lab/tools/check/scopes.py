@@ -28,7 +28,7 @@ class ScopeIndex:
     """Applies the rule of `lab why` and `lab try`, which :mod:`lab.tools.inputs.scope` describes, to parts."""
 
     def __init__(self, source: Input, parts: Sequence[Part]) -> None:
-        objects = [part for part in (*parts, *source.repeated) if part.is_object and part.gap is None]
+        objects = [part for part in parts if part.is_object and part.gap is None]
         rendered = {_name_output(part): part.unit.name for part in objects if part.unit and part.unit.is_rendered}
         source.kustomizations.replace_roots((), rendered)
         self._namespace = source.selection.namespace

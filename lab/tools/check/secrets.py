@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -14,26 +14,14 @@ from lab.tools.check.parts import get_name
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
 """What follows may be a key, and with ``{password:value}`` a key contains the value."""
-_QUOTATION = re.compile(
-    r"(unknown anchor|invalid map key|literal sources|env source files|(?:with config|in object)(?=.*Secret)).*"
-)
-"""After these words, the YAML parser and the generators of Kustomize repeat what they could not read."""
 _NOT_SHOWN = "the rest is not shown for a Secret"
-
-
-def mask_error(text: str, secrets: Iterable[Object]) -> str:
-    """Return an error of Kustomize without any value of these Secrets."""
-    return _build_masker(secrets).mask(hide_quotations(text))
-
-
-def hide_quotations(text: str) -> str:
-    """Return an error of helm or Kustomize without the input that it quotes, which may be that of a Secret."""
-    return _QUOTATION.sub(r"\1 …", text)
 
 
 def mask_one(text: str, secret: Object) -> str:
     """Return a text without any value of a Secret."""
-    return _build_masker([secret]).mask(text)
+    body = {key: value for key, value in secret.items() if key not in ("apiVersion", "kind", "type")}
+    values = {str(number): value for number, value in enumerate(_list_values(body)) if value != get_name(secret)}
+    return Masker([{"kind": "Secret", "metadata": {"name": get_name(secret)}, "stringData": values}]).mask(text)
 
 
 def hide_cause(cause: Cause, secret: Object) -> Cause:
@@ -45,15 +33,6 @@ def hide_cause(cause: Cause, secret: Object) -> Cause:
     path = _PLAIN_PATH.match(cause.field)
     field = path[0] if path else "a field"
     return replace(cause, field=field, text=f"{field}: {cause.type} ({_NOT_SHOWN})")
-
-
-def _build_masker(secrets: Iterable[Object]) -> Masker:
-    flattened = []
-    for secret in secrets:
-        body = {key: value for key, value in secret.items() if key not in ("apiVersion", "kind", "type")}
-        values = {str(number): value for number, value in enumerate(_list_values(body)) if value != get_name(secret)}
-        flattened.append({"kind": "Secret", "metadata": {"name": get_name(secret)}, "stringData": values})
-    return Masker(flattened)
 
 
 def _list_values(node: Any) -> Iterator[str]:

@@ -11,9 +11,9 @@ from lab.tools.check.servers import Servers
 from lab.tools.check.verdict import Verdict
 
 
-def check(selection: Selection, cells: Sequence[Cell], servers: Servers) -> Verdict:
+def check(selection: Selection, cells: Sequence[Cell], servers: Servers, *, allows_unjudged: bool) -> Verdict:
     """Read the input, and have the API server of each version judge it. The newest kubectl builds kustomizations."""
     source = read_input(selection, partial(servers.find_kubectl, cells))
-    verdict = Verdict.reach(cells, servers.ask(cells, source))
+    verdict = Verdict.reach(cells, servers.ask(cells, source), allows_unjudged=allows_unjudged)
     verdict.require_objects(selection.listing.name, selection.namespace)
     return verdict

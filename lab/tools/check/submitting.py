@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import pickle
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus
@@ -11,11 +13,11 @@ from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.replies import Cause, Reply
 from lab.manifest.workloads import get_group
 from lab.tools.check import preparing, secrets
-from lab.tools.check.answers import Answer, Outcome
+from lab.tools.check.answers import NOT_SERVED, Answer, Outcome
 from lab.tools.check.definitions import Definition
 from lab.tools.check.discovery import Discovery, Resource
 from lab.tools.check.installing import Installation, send
-from lab.tools.check.parts import Gap, is_secret
+from lab.tools.check.parts import is_secret
 from lab.tools.check.planning import Submission
 from lab.tools.check.threads import map_in_threads
 
@@ -29,7 +31,7 @@ def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submiss
     """Return the answer to each submission, by its key."""
     installation = Installation(kubectl, discovery)
     installation.add_scopes(submissions)
-    # The renderings of a chart with other values repeat most of its objects.
+    # Overlays, and the renderings of a chart with other values, repeat most objects.
     identities = {entry.key: _identify(entry, installation) for entry in submissions}
     distinct = {identities[entry.key]: entry for entry in submissions}
     by_key = _Server(kubectl, discovery, installation).judge_all(list(distinct.values()))
@@ -37,7 +39,9 @@ def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submiss
 
 
 def _identify(entry: Submission, installation: Installation) -> Hashable:
-    return id(entry.obj), entry.namespace, installation.get_namespace(entry.scope), entry.definition
+    """Return what two submissions with the same answer have in common. JSON would not tell 1.10 from "1.10"."""
+    content = hashlib.sha256(pickle.dumps(entry.obj)).digest()
+    return content, entry.namespace, installation.get_namespace(entry.scope), entry.definitions
 
 
 class _Server:
@@ -55,8 +59,8 @@ class _Server:
         custom = [entry for entry in submissions if self._find_built_in(entry) is None]
         built_in = [entry for entry in submissions if self._find_built_in(entry)]
         answers = self._judge_each([entry for entry in built_in if entry.obj["kind"] in _CREATED_KINDS])
-        needed = dict.fromkeys(entry.definition for entry in custom)
-        created = self._installation.add_definitions([entry for entry in needed if isinstance(entry, Definition)])
+        needed = dict.fromkeys(definition for entry in custom for definition in entry.definitions)
+        created = self._installation.add_definitions(list(needed))
         self._installation.add_references(built_in)
         answers |= self._judge_each([entry for entry in built_in if entry.key not in answers])
         self._established = set(filter(self._installation.is_established, created))
@@ -79,28 +83,25 @@ class _Server:
     def _judge(self, entry: Submission) -> Answer:
         if resource := self._find_built_in(entry):
             return self._ask(entry, resource)
-        api_version = entry.obj["apiVersion"]
-        text = f'no matches for kind "{entry.obj["kind"]}" in version "{api_version}"'
-        unserved = Answer(
-            outcome=Outcome.NOT_VALIDATED, causes=(Cause(field="apiVersion", type="Not served", text=text),)
-        )
-        definition = entry.definition
-        if definition is Gap.DEFINITION_CONFLICT:
-            return replace(unserved, outcome=Outcome.AMBIGUOUS)
-        if not isinstance(definition, Definition):
-            return (
-                unserved
-                if self._discovery.is_built_in(get_group(entry.obj))
-                else replace(unserved, outcome=Outcome.UNDEFINED)
-            )
-        if definition not in self._established:
-            return replace(unserved, outcome=Outcome.DEFINITION_REFUSED)
-        if api_version.rpartition("/")[2] not in definition.versions:
-            return unserved
-        served = f"{definition.prefix}{api_version}"
-        return self._ask(
-            entry, Resource(api_version=served, plural=definition.plural, is_namespaced=definition.is_namespaced)
-        )
+        if entry.definitions:
+            return self._judge_custom(entry)
+        group = get_group(entry.obj)
+        if not self._discovery.is_built_in(group):
+            return _refuse(entry, Outcome.UNDEFINED)
+        return _refuse(entry, Outcome.NOT_VALIDATED, self._discovery.list_versions(group, entry.obj["kind"]))
+
+    def _judge_custom(self, entry: Submission) -> Answer:
+        established = [definition for definition in entry.definitions if definition in self._established]
+        if not established:
+            return _refuse(entry, Outcome.DEFINITION_REFUSED)
+        answers = []
+        for own in established:
+            if own.serves(entry.obj):
+                api_version = f"{own.prefix}{entry.obj['apiVersion']}"
+                resource = Resource(api_version=api_version, plural=own.plural, is_namespaced=own.is_namespaced)
+                answers.append(self._ask(entry, resource))
+        served = [f"{own.group}/{version}" for own in established for version in own.versions]
+        return _combine(answers) if answers else _refuse(entry, Outcome.NOT_VALIDATED, served)
 
     def _ask(self, entry: Submission, resource: Resource) -> Answer:
         try:
@@ -126,6 +127,24 @@ class _Server:
             is_namespaced=resource.is_namespaced,
         )
         return _hide_secret(answer, entry) if is_secret(entry.obj) else answer
+
+
+def _refuse(entry: Submission, outcome: Outcome, served: Sequence[str] = ()) -> Answer:
+    """Return kubectl's answer for a kind that is not served, with the API versions that are."""
+    text = f'no matches for kind "{entry.obj["kind"]}" in version "{entry.obj["apiVersion"]}"'
+    if served:
+        text += f": this API version is not served; use {' or '.join(dict.fromkeys(served))}"
+    return Answer(outcome=outcome, causes=(Cause(field="apiVersion", type=NOT_SERVED, text=text),))
+
+
+def _combine(answers: Sequence[Answer]) -> Answer:
+    """Return one answer for those of several definitions."""
+    if failed := [answer for answer in answers if answer.outcome is Outcome.FAILED]:
+        return failed[0]
+    if len({answer.causes for answer in answers}) == 1:
+        return answers[0]
+    causes = dict.fromkeys(cause for answer in answers for cause in answer.causes)
+    return replace(answers[0], outcome=Outcome.AMBIGUOUS, causes=tuple(causes))
 
 
 def _read_outcome(reply: Reply) -> Outcome:

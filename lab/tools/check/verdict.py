@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from lab.core.formatting import count
-from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, Cell, UsageError
+from lab.core.formatting import count, group_pairs
+from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, EXIT_USAGE, Cell, UsageError, combine_exit_codes
 from lab.core.version import rank_version
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import Entry
@@ -16,6 +16,8 @@ from lab.tools.check.parts import Gap
 from lab.tools.check.results import Exchange, Result, list_results
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
+NOTHING_JUDGED = "no object was judged"
+_FAULT_CODES: dict[Gap | None, int] = {Gap.TOOL_MISSING: EXIT_USAGE, Gap.TOOL_FAILED: EXIT_NODE}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,9 +40,12 @@ class Verdict:
     results: Sequence[Result]
     comparisons: Sequence[Comparison]
     has_charts: bool = False
+    allows_unjudged: bool = False
 
     @classmethod
-    def reach(cls, cells: Sequence[Cell], exchanges: Mapping[Cell, Exchange]) -> Verdict:
+    def reach(
+        cls, cells: Sequence[Cell], exchanges: Mapping[Cell, Exchange], *, allows_unjudged: bool = False
+    ) -> Verdict:
         """Judge the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
         results = list_results({cell: exchanges[cell] for cell in versions})
@@ -51,17 +56,44 @@ class Verdict:
             results=results,
             comparisons=compare_versions(results, versions),
             has_charts=any(not rendering.error for rendering in renderings),
+            allows_unjudged=allows_unjudged,
         )
+
+    @property
+    def judged(self) -> list[Result]:
+        """The objects and pods that have a verdict."""
+        return [result for result in self.results if result.gap is None]
+
+    @property
+    def fault_code(self) -> int:
+        """The exit code for the servers and tools that have failed, or 0."""
+        codes = [_FAULT_CODES.get(result.gap, EXIT_OK) for result in self.results]
+        return EXIT_NODE if self.unanswered else combine_exit_codes(codes)
 
     @property
     def exit_code(self) -> int:
         """That of `lab check`."""
-        if self.unanswered:
-            return EXIT_NODE
-        return EXIT_FALSIFIED if self.list_failures() else EXIT_OK
+        return self.fault_code or (EXIT_FALSIFIED if self.list_failures() else EXIT_OK)
+
+    def group_gaps(self) -> dict[Gap, list[Result]]:
+        """Return the parts without a verdict, by their reason, the gravest first."""
+        groups = group_pairs((result.gap, result) for result in self.results)
+        return {gap: groups[gap] for gap in Gap if gap in groups}
+
+    def is_failure(self, gap: Gap | None) -> bool:
+        """Return whether a part with this gap fails the check."""
+        return gap is not None and gap.fails(allows_unjudged=self.allows_unjudged)
 
     def list_failures(self, further: Iterable[Entry] = ()) -> list[str]:
         """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
+        failures = self.list_harms(further)
+        gaps = [result.gap for result in self.results if result.gap is not Gap.NO_LONGER_RENDERS]
+        if unjudged := sum(map(self.is_failure, gaps)):
+            failures.append(f"{count(unjudged, 'part')} of the input not judged")
+        return failures if failures or self.judged else [NOTHING_JUDGED]
+
+    def list_harms(self, further: Iterable[Entry] = ()) -> list[str]:
+        """Return those of the failures that the upgrade causes."""
         entries = [*(entry for comparison in self.comparisons for entry in comparison.entries), *further]
         failures = []
         for effect, words in HARMS.items():
@@ -70,8 +102,8 @@ class Verdict:
             phrase = "rejected" if effect is Effect.REJECTED and len(self.versions) == 1 else words
             nouns = Counter(noun for noun, _ in sorted(owners))
             failures += [f"{count(total, noun)} {phrase}" for noun, total in nouns.items()]
-        if unjudged := sum(result.fails for result in self.results):
-            failures.append(f"{count(unjudged, 'part')} of the input not judged")
+        stopped = Counter(result.part.noun for result in self.results if result.gap is Gap.NO_LONGER_RENDERS)
+        failures += [f"{count(total, noun)} newly refused by helm" for noun, total in stopped.items()]
         return failures
 
     def measure_coverage(self) -> Coverage:
@@ -97,7 +129,7 @@ class Verdict:
             raise UsageError(
                 f"{paths}: no object names the namespace {namespace}; pass -n with one of {names}, or omit it"
             )
-        if not selected and not any(result.fails or result.gap is Gap.EMPTY for result in self.results):
+        if not selected and not any(gap.fails() or gap is Gap.EMPTY for gap in self.group_gaps()):
             raise UsageError(
                 f"{paths}: no Kubernetes object is left to check; pass the manifests, charts or kustomizations"
             )

@@ -20,31 +20,40 @@ class Words(NamedTuple):
 
 
 _PIPE = "| {program} -"
+RENDERERS = {
+    "fluxcd.io": f"flux-local build all . --enable-helm {_PIPE}",
+    "argoproj.io": f"argocd app list -o name | xargs -n1 argocd app manifests {_PIPE}",
+    "cattle.io": f"helm get manifest RELEASE {_PIPE}",
+}
+"""The pipe that shows what a controller deploys, by the end of its API group."""
 WORDS = {
+    Gap.TOOL_MISSING: Words("a program is missing", remedy="install it; charts need helm 3.16 or later."),
+    Gap.TOOL_FAILED: Words("helm or Kustomize could not finish", remedy="repeat the check with free memory and disk."),
+    Gap.NO_LONGER_RENDERS: Words("helm renders it only for an earlier version"),
     Gap.UNREADABLE: Words("the file cannot be read"),
     Gap.TEMPLATE: Words("the file is a template", remedy=f"pass the rendered manifests: COMMAND {_PIPE}"),
     Gap.NO_HEADER: Words("it lacks its apiVersion or kind", ("lacks its header", "lack their header")),
-    Gap.BUILD_FAILED: Words(
-        "the kustomization could not be built",
-        remedy=f"pass a build with your flags or the network: kubectl kustomize FOLDER {_PIPE}",
-    ),
+    Gap.BUILD_FAILED: Words("the kustomization could not be built"),
     Gap.CHART_FAILED: Words("helm could not render the chart"),
+    Gap.REMOTE_BASE: Words("the kustomization needs remote files or helmCharts", remedy="add --download."),
+    Gap.REMOTE_DEPENDENCY: Words("the chart lacks a dependency", remedy="add --download."),
     Gap.NOT_RENDERED: Words("it is not rendered without --render"),
     Gap.NOT_VALIDATED: Words("no version got as far as validating it", ("was never validated", "were never validated")),
-    Gap.NO_VERDICT: Words("the request ended without a verdict", ("got no verdict", "got no verdict")),
+    Gap.NO_VERDICT: Words(
+        "the request ended without a verdict", ("got no verdict", "got no verdict"), "repeat the check."
+    ),
     Gap.NO_DEFINITION: Words(
-        "no CustomResourceDefinition of the input serves the kind",
+        "the input lacks its CRD",
         ("lacks its CRD", "lack their CRD"),
-        "add this file to the input: kubectl get crds -o yaml > crds.yaml",
+        "add the CRDs: kubectl get crds -o yaml > crds.yaml",
     ),
     Gap.DEFINITION_REFUSED: Words(
         "a version does not accept or serve its CustomResourceDefinition",
         ("has a CRD that is not served", "have a CRD that is not served"),
     ),
     Gap.DEFINITION_CONFLICT: Words(
-        "copies of its CustomResourceDefinition differ, and none is nearest",
+        "copies of its CustomResourceDefinition disagree about it",
         ("has conflicting CRDs", "have conflicting CRDs"),
-        "leave the wrong copy out with --exclude.",
     ),
     Gap.OTHER_NAMESPACE: Words(
         "-n selects another namespace", ("is in another namespace", "are in other namespaces"), "omit -n."
@@ -52,9 +61,9 @@ WORDS = {
     Gap.ENCRYPTED: Words(
         "it is encrypted", ("is encrypted", "are encrypted"), f"pass the plain text: sops decrypt FILE {_PIPE}"
     ),
-    Gap.PATCH: Words("it is a patch that no kustomization uses", ("is an unused patch", "are unused patches")),
+    Gap.PATCH: Words("it is a patch that no build has applied", ("is a patch", "are patches")),
     Gap.INCOMPLETE_BASE: Words(
-        "it is not valid alone, and only a base or a test of something else",
+        "it is incomplete alone, as a base or a test may be",
         ("is an incomplete base", "are incomplete bases"),
     ),
     Gap.COMPONENT: Words("no kustomization of the input includes the component"),
@@ -63,11 +72,9 @@ WORDS = {
         "it does not render with these values alone", remedy="pass all values files to `lab check` with -f."
     ),
     Gap.VALUES_UNUSED: Words("it lies beside no chart", remedy="name the chart: lab check CHART -f FILE"),
-    Gap.RELEASE: Words("a controller renders its chart", remedy=f"export each: helm get manifest RELEASE {_PIPE}"),
-    Gap.GIT_SOURCE: Words(
-        "Argo CD or Flux deploys it from another repository, or with settings of its own",
-        remedy="pass what `argocd app manifests` or `flux build kustomization` prints.",
-    ),
+    Gap.RELEASE: Words("a controller renders its chart"),
+    Gap.GIT_SOURCE: Words("Argo CD or Flux deploys it from elsewhere, or with its own settings"),
+    Gap.NO_OBJECT: Words("it is no manifest that kubectl could read", ("is a fragment", "are fragments")),
     Gap.OTHER_FORMAT: Words("it is no YAML or JSON file", remedy=f"pass the generated manifests: COMMAND {_PIPE}"),
     Gap.NOT_ENTERED: Words("the folder is hidden or a link", remedy="name each as an argument."),
     Gap.TOOL_SETTINGS: Words(

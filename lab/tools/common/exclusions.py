@@ -15,8 +15,6 @@ from lab.core.model import UsageError
 if TYPE_CHECKING:
     from pathspec import GitIgnoreSpec
 
-_SPECIAL = re.compile(r"[][*?\\]")
-
 
 class Exclusions:
     """Patterns with the syntax of gitignore. They apply from the working directory, and from each of some ``roots``."""
@@ -47,15 +45,6 @@ class Exclusions:
         if is_excluded:
             self.paths[os.path.normpath(path)] = None
         return is_excluded
-
-    def format_flag(self, path: str) -> str:
-        """Return the flag that leaves out only this path, or nothing if it is all of an argument."""
-        absolute = Path(os.path.abspath(path))
-        if absolute in self._bases and len(set(self._bases)) < 3:
-            return ""
-        names = [f"/{absolute.relative_to(base).as_posix()}" for base in self._bases if base in absolute.parents]
-        pattern = _SPECIAL.sub(r"\\\g<0>", names[0] if names else absolute.name)
-        return f"--exclude {shlex.quote(pattern)}"
 
     def list_unused(self) -> list[str]:
         """Return the patterns that have decided nothing."""

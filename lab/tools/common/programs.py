@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import enum
+import errno
 import os
 import re
 import shutil
@@ -15,6 +17,8 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from lab.core.files import explain_os_error
+from lab.core.model import NodeError
 from lab.core.signals import interrupt_on_signal, wait_for_result
 
 TIMEOUT_S = 120
@@ -22,7 +26,11 @@ MAX_OUTPUT_MIB = 64
 MAX_PROCESSES = 8
 OLDEST_HELM = (3, 16)
 """The first release with ``--skip-schema-validation``."""
-_MAX_REASON = 400
+_SHORTAGES = [os.strerror(number).lower() for number in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)]
+_BROKEN = (*_SHORTAGES, "runtime: out of memory", "signal: killed")
+"""Both tools exit with 1 for every error, so only these words of the system tell a fault of the machine."""
+_SIGNAL_BASE = 128
+"""A script exits with this plus the signal that has killed its program."""
 _NO_CLUSTER = """\
 apiVersion: v1
 kind: Config
@@ -40,22 +48,61 @@ _BOILERPLATE = re.compile(
 )
 
 
+class Fault(enum.Enum):
+    """Why the failure of a program says nothing about its input."""
+
+    MISSING = enum.auto()
+    """It is not installed, cannot be started or is too old."""
+    BROKEN = enum.auto()
+    """It was killed, or has run out of disk or memory."""
+    TIMEOUT = enum.auto()
+
+
+class Access(enum.Enum):
+    """What a program may use beyond its input."""
+
+    NOTHING = enum.auto()
+    DOWNLOADS = enum.auto()
+    """The network and the user's credentials, but no plugin and no cluster."""
+    EVERYTHING = enum.auto()
+
+
 class ToolResult(NamedTuple):
-    """What a tool printed, or else why it failed. ``has_run`` is False if it is missing."""
+    """What a tool printed, or else why it failed. :mod:`lab.tools.common.redaction` makes an error fit to print."""
 
     output: str = ""
     error: str = ""
-    has_run: bool = True
+    fault: Fault | None = None
+    log: str = ""
+    """What it printed on standard output before it failed."""
+
+    @classmethod
+    def from_os_error(cls, error: OSError) -> ToolResult:
+        """Return the result of a tool for which the lab could not prepare the files."""
+        return cls(error=explain_os_error(error), fault=_find_fault(0, str(error)))
+
+    @property
+    def has_run(self) -> bool:
+        """Whether the tool is installed."""
+        return self.fault is not Fault.MISSING
+
+
+class ToolFailure(NodeError):
+    """A step that prepares the input of a tool has failed."""
+
+    def __init__(self, result: ToolResult) -> None:
+        super().__init__(result.error)
+        self.result = result
 
 
 def run_all(
-    commands: Sequence[Sequence[str]], *, is_isolated: bool = True, may_blame_helm: bool = True
+    commands: Sequence[Sequence[str]], *, access: Access = Access.NOTHING, may_blame_helm: bool = True
 ) -> list[ToolResult]:
-    """Return the results of commands, in their order. If ``is_isolated``, they get no plugins and no cluster.
+    """Return the results of commands, in their order.
 
     With ``may_blame_helm``, an error of helm costs one more call, which asks for its version.
     """
-    surroundings = _isolate() if is_isolated else nullcontext(dict(os.environ))
+    surroundings = nullcontext(dict(os.environ)) if access is Access.EVERYTHING else _isolate(access)
     with interrupt_on_signal(), surroundings as environment:
         runner = _Runner(environment)
         pool = ThreadPoolExecutor(min(os.cpu_count() or 1, MAX_PROCESSES))
@@ -78,13 +125,17 @@ def _blame_old_helm(commands: Sequence[Sequence[str]], results: list[ToolResult]
         return results
     advice = f"the lab needs helm {OLDEST_HELM[0]}.{OLDEST_HELM[1]} or later, and yours is {match[0]}"
     for index in failed:
-        results[index] = ToolResult(error=f"{results[index].error} ({advice})", has_run=False)
+        results[index] = ToolResult(error=f"{results[index].error} ({advice})", fault=Fault.MISSING)
     return results
 
 
 @contextmanager
-def _isolate() -> Iterator[dict[str, str]]:
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBERNETES_"))}
+def _isolate(access: Access) -> Iterator[dict[str, str]]:
+    withheld = ("HELM_KUBE" if access is Access.DOWNLOADS else "HELM_", "KUBERNETES_")
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(withheld)}
+    if access is Access.NOTHING:
+        # Kustomize versions differ in what they take for a Git repository.
+        inherited["GIT_ALLOW_PROTOCOL"] = "none"
     with tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
         kubeconfig = Path(folder, "kubeconfig")
         kubeconfig.touch(0o600)
@@ -95,8 +146,9 @@ def _isolate() -> Iterator[dict[str, str]]:
             "HELM_PLUGINS": os.path.join(folder, "no-plugins"),
             # A kuberc file can add flags such as --enable-helm.
             "KUBERC": "off",
-            # Kustomize versions differ in what they take for a Git repository.
-            "GIT_ALLOW_PROTOCOL": "none",
+            "GIT_TERMINAL_PROMPT": "0",
+            # A Kustomize that is stopped leaves its clones behind.
+            "TMPDIR": folder,
         }
 
 
@@ -114,10 +166,10 @@ class _Runner:
         tool, *arguments = command
         program = shutil.which(tool)
         if program is None:
-            return ToolResult(error=f"{tool} is not on PATH", has_run=False)
+            return ToolResult(error=f"{tool} is not on PATH", fault=Fault.MISSING)
         with self._lock:
             if self._is_stopped:
-                return ToolResult(error="stopped", has_run=False)
+                return ToolResult(error="stopped", fault=Fault.MISSING)
             try:
                 process = subprocess.Popen(
                     [program, *arguments],
@@ -128,9 +180,9 @@ class _Runner:
                     start_new_session=True,
                 )
             except OSError as error:
-                return ToolResult(error=f"{tool} cannot be started: {error.strerror}", has_run=False)
+                return ToolResult(error=f"{tool} cannot be started: {error.strerror}", fault=Fault.MISSING)
             self._running.add(process)
-        return self._finish(tool, process)
+        return self._finish(os.path.basename(tool), process)
 
     def stop(self) -> None:
         with self._lock:
@@ -155,10 +207,17 @@ class _Runner:
         if has_timed_out or output is None or errors is None:
             self.has_reached_limit = True
             limit = f"did not finish in {TIMEOUT_S} s" if has_timed_out else f"printed more than {MAX_OUTPUT_MIB} MiB"
-            return ToolResult(error=f"{tool} {limit}")
-        if process.returncode != 0:
-            return ToolResult(error=_extract_reason(errors) or f"{tool} exited with {process.returncode}")
+            return ToolResult(error=f"{tool} {limit}", fault=Fault.TIMEOUT if has_timed_out else None)
+        if status := process.returncode:
+            ending = f"was killed by signal {-status}" if status < 0 else f"exited with {status}"
+            reason = "" if status < 0 else _extract_reason(errors)
+            return ToolResult(error=reason or f"{tool} {ending}", fault=_find_fault(status, errors), log=output)
         return ToolResult(output)
+
+
+def _find_fault(status: int, errors: str) -> Fault | None:
+    is_killed = status < 0 or _SIGNAL_BASE < status < _SIGNAL_BASE + signal.NSIG
+    return Fault.BROKEN if is_killed or any(words in errors.lower() for words in _BROKEN) else None
 
 
 class _PipeReader:
@@ -202,12 +261,7 @@ def _extract_reason(stderr: str) -> str:
     else:
         message = _ERROR.split(stderr, maxsplit=1)[-1]
     words = _BOILERPLATE.sub("", message).split()
-    reason = shorten_paths(" ".join(words))
-    if len(reason) <= _MAX_REASON:
-        return reason
-    # Both tools put the place first and the cause last.
-    half = _MAX_REASON // 2
-    return f"{reason[:half]} … {reason[-half:]}"
+    return shorten_paths(" ".join(words))
 
 
 def shorten_paths(message: str) -> str:

@@ -8,7 +8,7 @@ import os
 import posixpath
 import re
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -64,6 +64,8 @@ class Chart:
         self.is_linked = False
         """Whether it is a ``file://`` dependency that is not in the directory ``charts`` of its parent."""
         self._dependents: tuple[str, ...] = ()
+        self.downloads: list[bytes] = []
+        """The archives of the dependencies that it lacks on disk."""
 
     @property
     def is_packed(self) -> bool:
@@ -88,7 +90,7 @@ class Chart:
     @classmethod
     def unpack(cls, archive: Location, data: bytes, depth: int = 0) -> Chart:
         """Return the chart in the bytes of an archive."""
-        folder, members = _read_archive(data)
+        folder, members = read_archive(data)
         inner = f"{archive.member}/{folder}" if archive.member else folder
         chart = cls(Location(archive.file, inner), members, depth)
         if not members:
@@ -129,20 +131,38 @@ class Chart:
         return parse_mapping(self.read("values.yaml") or "")
 
     @cached_property
+    def declared(self) -> list[Object]:
+        """The entries of ``dependencies``, as they are written."""
+        requirements = parse_mapping(self.read("requirements.yaml") or "")
+        return list_mappings(self._metadata, "dependencies") + list_mappings(requirements, "dependencies")
+
+    @cached_property
     def dependencies(self) -> list[Dependency]:
         """The subcharts. One with several aliases occurs once for each."""
-        requirements = parse_mapping(self.read("requirements.yaml") or "")
-        declared = list_mappings(self._metadata, "dependencies") + list_mappings(requirements, "dependencies")
-        dependencies = []
         subcharts = list(self._open_subcharts())
         present = {chart.name for chart in subcharts}
-        subcharts += self._open_linked([entry for entry in declared if str(entry.get("name")) not in present])
-        for chart in subcharts:
-            entries = [entry for entry in declared if entry.get("name") == chart.name] or [{}]
-            for entry in entries:
-                conditions = str(entry.get("condition") or "").replace(",", " ").split()
-                dependencies.append(Dependency(chart, str(entry.get("alias") or chart.name), tuple(conditions)))
-        return dependencies
+        subcharts += self._open_linked([entry for entry in self.declared if str(entry.get("name")) not in present])
+        return [dependency for chart in subcharts for dependency in self._list_aliases(chart)]
+
+    def _list_aliases(self, chart: Chart) -> Iterator[Dependency]:
+        for entry in [entry for entry in self.declared if entry.get("name") == chart.name] or [{}]:
+            conditions = str(entry.get("condition") or "").replace(",", " ").split()
+            yield Dependency(chart, str(entry.get("alias") or chart.name), tuple(conditions))
+
+    def list_missing(self) -> list[str]:
+        """Return the names of the dependencies that only a download can supply."""
+        present = {dependency.chart.name for dependency in self.dependencies}
+        remote = [str(entry.get("name")) for entry in self.declared if is_remote(entry)]
+        return [] if self.is_packed else [name for name in remote if name not in present]
+
+    def add_downloads(self, archives: Iterable[bytes]) -> None:
+        """Take the missing dependencies from some archives. Their objects are attributed to ``Chart.yaml``."""
+        missing = self.list_missing()
+        for archive in archives:
+            chart = self.unpack(self.location.join(CHART_FILE), archive, self._depth + 1)
+            if chart.name in missing:
+                self.downloads.append(archive)
+                self.dependencies.extend(self._list_aliases(chart))
 
     def walk(self, path: tuple[Dependency, ...] = ()) -> Iterator[tuple[Chart, tuple[Dependency, ...]]]:
         """Yield this chart and all subcharts, each with the dependencies that lead to it."""
@@ -253,6 +273,12 @@ class Chart:
         return {name.removeprefix(f"{folder}/"): self._members[name] for name in self._list_files(folder)}
 
 
+def is_remote(dependency: Object) -> bool:
+    """Return whether an entry of ``dependencies`` names a chart repository or a registry."""
+    repository = str(dependency.get("repository") or "")
+    return bool(repository) and not repository.startswith("file://")
+
+
 def parse_mapping(text: str) -> Object:
     """Return the first mapping of a YAML text, or an empty one."""
     for item in read(text, ""):
@@ -280,7 +306,7 @@ def _make_pattern(literal: str) -> str:
     return f"{pattern}*" if pattern.endswith("/") else pattern
 
 
-def _read_archive(data: bytes) -> tuple[str, dict[str, bytes]]:
+def read_archive(data: bytes) -> tuple[str, dict[str, bytes]]:
     """Return the directory in a chart's archive and the files in it. A damaged or too large archive has none."""
     import tarfile
 

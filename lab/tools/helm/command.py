@@ -18,6 +18,8 @@ from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, RenderedText, read
 from lab.tools.common import programs
 from lab.tools.common.unevaluated import INSTALLATIONS, UnevaluatedReason
+from lab.tools.helm.chart import Chart
+from lab.tools.helm.errors import explain_error
 from lab.tools.helm.values_files import ValuesFile
 
 AFFECTED_MINORS = (34, 35, 36)
@@ -147,8 +149,9 @@ def render_named(
     if namespace:
         flags.append(f"--namespace={namespace}")
     commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", path] for group in groups]
-    results = dict(zip(groups, programs.run_all(commands, is_isolated=False), strict=True))
-    errors = {group: _restore_names(result.error, values) for group, result in results.items() if result.error}
+    results = dict(zip(groups, programs.run_all(commands, access=programs.Access.EVERYTHING), strict=True))
+    files = Chart.open(chart) if os.path.exists(chart) else None
+    errors = {group: explain_error(result.error, files, values) for group, result in results.items() if result.error}
     outputs = {group: result.output for group, result in results.items() if not result.error}
     if not outputs or not all("kubeVersion" in error for error in errors.values()):
         message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
@@ -162,15 +165,11 @@ def render_named(
     return NamedOutput(group_pairs(merge_versions(outputs)), refusal, max(outputs))
 
 
-def _restore_names(message: str, values: Sequence[ValuesFile]) -> str:
-    for file in values:
-        message = message.replace(file.path, file.name)
-    return message
-
-
 def pull(chart: str) -> bytes:
     """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
     with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
-        [result] = programs.run_all([["helm", "pull", f"--destination={folder}", "--", chart]], is_isolated=False)
+        [result] = programs.run_all(
+            [["helm", "pull", f"--destination={folder}", "--", chart]], access=programs.Access.EVERYTHING
+        )
         archives = list(Path(folder).iterdir())
         return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""

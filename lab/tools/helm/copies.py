@@ -6,34 +6,43 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Hashable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from lab.core.files import write_atomically
 from lab.core.signals import interrupt_on_signal
 from lab.tools.common import programs
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.charts import CHART_FILE
 
-_ARCHIVES: dict[str, bytes] = {}
-"""The packed dependencies by their directory. Many charts of a repository can share one."""
+_ARCHIVES: dict[Hashable, bytes] = {}
+"""The packed dependencies by their directory and their own downloads. Many charts of a repository can share one."""
 
 
 @contextmanager
 def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str | None]:
-    """Yield a copy with the ``file://`` dependencies in ``charts``; None if it would not differ or cannot be made."""
-    if not emptied and not any(part.is_linked for part, _ in chart.walk()):
+    """Yield a copy with the local and the downloaded dependencies in ``charts``; None if it would not differ.
+
+    Raise ToolFailure for a fault of the machine. After any other failure, helm names the dependency that is missing.
+    """
+    if not emptied and not any(part.is_linked or part.downloads for part, _ in chart.walk()):
         yield None
         return
     with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
         copy = os.path.join(folder, "chart")
         try:
             _copy(chart, copy, emptied)
-        except OSError:
-            # Helm then names the dependency that is missing.
+        except OSError as error:
+            _require_no_fault(programs.ToolResult.from_os_error(error))
             yield None
         else:
             yield copy
+
+
+def _require_no_fault(result: programs.ToolResult) -> None:
+    if result.fault and result.has_run:
+        raise programs.ToolFailure(result)
 
 
 def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
@@ -46,13 +55,14 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
         if chart.location.join(name) in emptied:
             Path(target, name).unlink()
             Path(target, name).touch()
+    for number, archive in enumerate(chart.downloads):
+        write_atomically(Path(target, "charts", f"downloaded-{number}.tgz"), archive)
     subcharts = dict.fromkeys(entry.chart for entry in chart.dependencies if not entry.chart.is_packed)
     for number, subchart in enumerate(subcharts):
         if subchart.is_linked:
-            source = os.path.realpath(subchart.location.file)
+            source = (os.path.realpath(subchart.location.file), *subchart.downloads)
             _ARCHIVES[source] = _ARCHIVES.get(source) or _pack(subchart)
-            os.makedirs(os.path.join(target, "charts"), exist_ok=True)
-            Path(target, "charts", f"linked-{number}.tgz").write_bytes(_ARCHIVES[source])
+            write_atomically(Path(target, "charts", f"linked-{number}.tgz"), _ARCHIVES[source])
         else:
             _copy(subchart, os.path.join(target, "charts", os.path.basename(subchart.location.file)), emptied)
 
@@ -66,5 +76,7 @@ def _pack(chart: Chart) -> bytes:
         parent.mkdir()
         metadata = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
         (parent / CHART_FILE).write_text(json.dumps(metadata), encoding="utf-8")
-        programs.run_all([["helm", "dependency", "update", "--skip-refresh", str(parent)]], may_blame_helm=False)
+        command = ["helm", "dependency", "update", "--skip-refresh", str(parent)]
+        [result] = programs.run_all([command], may_blame_helm=False)
+        _require_no_fault(result)
         return b"".join(archive.read_bytes() for archive in (parent / "charts").iterdir())

@@ -57,6 +57,11 @@ class Listing:
             self._streams[path] = read_text(path)
         return self._streams[path]
 
+    def contains(self, file: str) -> bool:
+        """Return whether a file is in the input, even if it is excluded or hidden. The path must have no link."""
+        folders = (os.path.join(os.path.realpath(path), "") for path in self.paths)
+        return identify_file(file) in self.files or any(map(file.startswith, folders))
+
     def _add_unentered(self, folder: str) -> None:
         if not is_tool_directory(folder) and not self.exclusions.exclude(folder, is_directory=True):
             self.unentered.append(folder)

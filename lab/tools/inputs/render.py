@@ -18,10 +18,12 @@ from lab.tools.common import programs
 from lab.tools.common.fragments import has_sign_of_pods
 from lab.tools.helm import charts, copies
 from lab.tools.helm import command as helm
+from lab.tools.helm import errors as helm_errors
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.schemas import may_fetch_schema
 from lab.tools.inputs.scope import Located, Placement
 from lab.tools.kustomize import builds
+from lab.tools.kustomize.errors import explain_error
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations, find_file_name
 from lab.tools.kustomize.references import References
 
@@ -276,7 +278,8 @@ def _build(units: Sequence[Unit]) -> None:
     for unit in units:
         result = results[unit.root]
         if not result.output.strip():
-            unit.error = result.error or "kubectl rendered no object"
+            error = explain_error(result.error, References(unit.root), has_downloads=False)
+            unit.error = error or "kubectl rendered no object"
             unit.has_failed = result.has_run
             unit.lacks_program = not result.has_run
             continue
@@ -316,7 +319,12 @@ def _render(units: Sequence[Unit], known_charts: Charts) -> None:
         results = iter(programs.run_all(commands))
     for unit in units:
         by_minors = {minors: next(results) for minors in unit.commands}
-        errors = {minors: result.error for minors, result in by_minors.items() if result.error}
+        chart = known_charts.open(unit.root).chart
+        errors = {
+            minors: helm_errors.explain_error(result.error, chart)
+            for minors, result in by_minors.items()
+            if result.error
+        }
         outputs = {minors: result.output for minors, result in by_minors.items() if not result.error}
         unit.commands = {minors: unit.commands[minors] for minors in outputs}
         unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))

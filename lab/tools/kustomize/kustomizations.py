@@ -125,10 +125,6 @@ class Kustomizations:
         inclusions = self._inclusions.get(identify_file(file)) if self._inclusions else None
         return list(inclusions) if inclusions else [Inclusion(file)]
 
-    def is_included(self, file: str) -> bool:
-        """Return whether a kustomization of the input lists a file among its resources."""
-        return identify_file(file) in self._inclusions
-
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a root that includes a file, was not built, and may add requests to an object in it."""
         if file in self._outputs:

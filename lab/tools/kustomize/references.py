@@ -6,14 +6,19 @@ base that looks like a Git repository (``api/internal/loader/fileloader.go`` and
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 import yaml
 
 from lab.core.texts import UnreadableText, read_text
+from lab.manifest.read import Item, read
+from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.manifest.yaml_values import read_values
+from lab.tools.common.redaction import hide_credentials
 from lab.tools.kustomize.kustomizations import NAMES, REMOTE_BASE
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)
@@ -31,22 +36,37 @@ _FILE_KEYS = (
     "paths",
     "targetfilepath",
 )
+_DATA_KEYS = ("env", "envs", "files")
 _FREE_TEXT_KEYS = ("metadata", "annotations", "commonannotations", "helmcharts")
 _PLAIN_KEYS = ("apiversion", "kind", "namespace", "nameprefix", "namesuffix", "resources", "bases")
 """A kustomization with only these cannot write a URL into the plugin configurations that it lists."""
 
 
+class InflatedChart(NamedTuple):
+    """An entry of ``helmCharts``, with the ``helmGlobals``, in the kustomization of ``folder``."""
+
+    folder: str
+    settings: Object
+
+
 class References:
     """What the build of a kustomization reads, through all nested ones.
 
-    ``files`` are the local files, and ``resources`` those of them with objects. ``obstacles`` say why a build might
-    use the network.
+    ``files`` are the local files: ``resources`` have objects, ``data`` go into ConfigMaps and Secrets, and the others
+    are kustomizations, patches and settings. ``obstacles`` say why a build might use the network.
     """
 
     def __init__(self, root: str) -> None:
         self.files: set[str] = set()
         self.resources: set[str] = set()
+        self.data: set[str] = set()
         self.obstacles: list[str] = []
+        self.remotes: list[str] = []
+        self.charts: list[InflatedChart] = []
+        self.missing: list[tuple[str, str]] = []
+        """The directory and the text of each entry that names no file. An inline patch is among them."""
+        self.links: dict[str, str] = {}
+        """The target of each path that leads through a symbolic link."""
         self._pending = [(os.path.realpath(root), False)]
         visited = set()
         while self._pending:
@@ -58,7 +78,7 @@ class References:
     def _visit(self, folder: str, lists_plugins: bool) -> None:
         for name in NAMES:
             file = os.path.join(folder, name)
-            for key, value in self._read_scalars(file):
+            for key, value in self._read_scalars(file, folder):
                 if lists_plugins and key not in _PLAIN_KEYS:
                     self.obstacles.append(f"{file} changes the configuration of a plugin, which may then fetch files")
                 if key in _BASE_KEYS or key in _PLUGIN_KEYS:
@@ -67,18 +87,20 @@ class References:
                     self._add_file(folder, key, value)
 
     def _add_base(self, folder: str, value: str, *, is_plugin: bool) -> None:
-        path = _resolve(folder, value)
+        path = self._resolve(folder, value)
         if REMOTE_BASE.match(value):
             self._add_remote(value)
         elif os.path.isdir(path):
             self._pending.append((path, is_plugin))
         elif is_plugin:
-            self._add_plugin(folder, self._read_scalars(path))
+            self._add_plugin(folder, self._read_scalars(path, folder))
         elif os.path.isfile(path):
             self.files.add(path)
             self.resources.add(path)
+        else:
+            self.missing.append((folder, value))
         if is_plugin and ":" in value:
-            self._add_plugin(folder, self._parse_scalars(value, f"a plugin configuration in {folder}"))
+            self._add_plugin(folder, self._parse_scalars(value, f"a plugin configuration in {folder}", folder))
 
     def _add_plugin(self, folder: str, scalars: list[tuple[str, str]]) -> None:
         for key, value in scalars:
@@ -87,19 +109,42 @@ class References:
 
     def _add_file(self, folder: str, key: str, value: str) -> None:
         # Only the files of a generator can be KEY=FILE (``api/kv/kv.go``).
-        names = (value, value.partition("=")[2]) if key == "files" else (value,)
-        for name in names:
-            path = _resolve(folder, name)
-            if _URL.match(name):
-                self._add_remote(name)
-            elif os.path.isfile(path):
-                self.files.add(path)
+        name = value.split("=", 1)[-1] if key == "files" and not _URL.match(value) else value
+        path = self._resolve(folder, name)
+        if _URL.match(name):
+            self._add_remote(name)
+        elif not os.path.isfile(path):
+            self.missing.append((folder, value))
+        else:
+            self.files.add(path)
+            if key in _DATA_KEYS:
+                self.data.add(path)
+
+    def _add_charts(self, folder: str, obj: Object) -> None:
+        charts = [*list_mappings(obj, "helmCharts"), *list_mappings(obj, "helmChartInflationGenerator")]
+        if obj.get("kind") == "HelmChartInflationGenerator":
+            charts.append(obj)
+        for chart in charts:
+            self.charts.append(InflatedChart(folder, {**get_mapping(obj, "helmGlobals"), **chart}))
+            names = [chart.get("valuesFile"), chart.get("values")]
+            if isinstance(further := chart.get("additionalValuesFiles"), list):
+                names += further
+            for name in filter(None, names):
+                self._add_file(folder, "path", str(name))
+
+    def _resolve(self, folder: str, name: str) -> str:
+        """Resolve a name as Kustomize does: ``..`` first, then links."""
+        path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
+        target = os.path.realpath(path)
+        if target != path:
+            self.links[path] = target
+        return target
 
     def _add_remote(self, address: str) -> None:
-        without_password = re.sub(r"(?<=://)[^/]*@", "", address.strip())
-        self.obstacles.append(f"the lab does not fetch {without_password}")
+        self.remotes.append(address.strip())
+        self.obstacles.append(f"the lab does not fetch {hide_credentials(address.strip())}")
 
-    def _read_scalars(self, file: str) -> list[tuple[str, str]]:
+    def _read_scalars(self, file: str, folder: str) -> list[tuple[str, str]]:
         if not os.path.exists(file):
             return []
         if not os.path.isfile(file):
@@ -107,30 +152,31 @@ class References:
             return []
         self.files.add(file)
         try:
-            return self._parse_scalars(read_text(file), file)
+            return self._parse_scalars(read_text(file), file, folder)
         except UnreadableText as error:
             self.obstacles.append(f"{file}: {error.cause}")
             return []
 
-    def _parse_scalars(self, text: str, name: str) -> list[tuple[str, str]]:
+    def _parse_scalars(self, text: str, name: str, folder: str) -> list[tuple[str, str]]:
+        if "helmchart" in text.lower():
+            for item in read(text, name):
+                if isinstance(item, Item):
+                    self._add_charts(folder, item.value)
         try:
-            # This reader limits nesting and aliases.
-            list(read_values(text))
-            documents = list(yaml.compose_all(text, Loader=yaml.CSafeLoader))
-            scalars: list[tuple[str, str]] = []
-            for document in documents:
-                scalars += _list_scalars(document, "")
-            return scalars
+            return _compose_scalars(text)
         except (yaml.YAMLError, RecursionError, ValueError) as error:
             cause = getattr(error, "problem", None) or error
             self.obstacles.append(f"{name} cannot be checked for remote files: {cause}")
             return []
 
 
-def _resolve(folder: str, name: str) -> str:
-    """Resolve a name as Kustomize does: ``..`` first, then links."""
-    path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
-    return os.path.realpath(path)
+@functools.cache
+def _compose_scalars(text: str) -> list[tuple[str, str]]:
+    """Return the scalars of a text with their keys. Every overlay asks for those of its base."""
+    # This reader limits nesting and aliases.
+    list(read_values(text))
+    documents = yaml.compose_all(text, Loader=yaml.CSafeLoader)
+    return [scalar for document in documents for scalar in _list_scalars(document, "")]
 
 
 def _list_scalars(node: yaml.Node, key: str) -> Iterator[tuple[str, str]]:

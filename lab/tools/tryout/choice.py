@@ -56,6 +56,7 @@ def _list_node_flags(flags: TryFlags) -> list[str]:
         "--image-archive": flags.image_archives,
         "--find-limit": flags.find_limit,
         "--strict": flags.strict,
+        "--allow-unjudged": flags.allows_unjudged,
         "--json": flags.as_json,
     }
     given = [*_list_given(values), *flags.provider_flags]

@@ -13,7 +13,7 @@ from lab.tools.tryout.pod_changes import PodChanges, identify_place
 
 
 def drop_all(verdict: Verdict) -> Verdict:
-    """Return the verdict without its changes of class, to be shown before the nodes have answered."""
+    """Return the verdict without its changes of class."""
     return _filter(verdict, lambda comparison, change: False)
 
 

@@ -9,12 +9,10 @@ from lab.core.files import write_atomically
 from lab.core.model import Cell
 from lab.runner.plan import new_run_id
 from lab.terminal import console
-from lab.tools.check import output
 from lab.tools.check.answers import format_answers
 from lab.tools.check.results import Exchange
 from lab.tools.check.servers import Servers
 from lab.tools.check.verdict import Verdict
-from lab.tools.tryout import classes
 from lab.tools.tryout.judged import Judged, VersionAnswers
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.trial import Trial
@@ -36,15 +34,12 @@ def ask_locally(trial: Trial, source: TryInput) -> dict[Cell, Exchange]:
 
 
 def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
-    """Reach the verdict, print it and store the answers. Raise UsageError if there was nothing to answer for."""
-    verdict = Verdict.reach(trial.cells, exchanges)
+    """Reach the verdict, and store the answers. Raise UsageError if there was nothing to answer for."""
+    verdict = Verdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
     if not source.workloads:
         if not verdict.measure_coverage().total:
             source.require_anything()
         verdict.require_objects(source.walker.listing.name, trial.flags.namespace)
-    if trial.flags.gates:
-        console.show(f"With {', '.join(trial.flags.gates)}:")
-    output.show_opening(classes.drop_all(verdict), source.walker.exclusions)
     if trial.flags.results:
         run = trial.flags.results / RAW_FOLDER / new_run_id()
         for cell, exchange in exchanges.items():

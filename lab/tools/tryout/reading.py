@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lab.core.model import EXIT_USAGE, UsageError
 from lab.core.version import Version
 from lab.manifest.workloads import Workload
-from lab.tools.check.reading import Input, Selection, read_input, require_paths
+from lab.tools.check.reading import Input, Selection, read_input, require_namespace, require_paths
 from lab.tools.check.wording import WORDS
 from lab.tools.common.accounting import show_problems, warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
@@ -41,6 +41,7 @@ def read(trial: Trial) -> TryInput:
     """Return the input. Raise UsageError if it has nothing that the mode can answer for."""
     flags = trial.flags
     require_paths(flags.paths)
+    require_namespace(flags.namespace or None)
     releases = {cell.minor: Version.parse(cell.version).upstream.removeprefix("v") for cell in trial.cells}
     exclusions = Exclusions(flags.exclude, flags.paths)
     walker = Walker(
@@ -62,7 +63,7 @@ def read(trial: Trial) -> TryInput:
     if trial.mode.needs_pods or not objects.has_objects:
         require_workloads(walker, found, placed, walker.listing.name)
     walker.skip_context()
-    unreadable = {part.file for part in objects.parts if part.gap and part.gap.fails}
+    unreadable = {part.file for part in objects.parts if part.gap and part.gap.fails()}
     show_problems(problem for problem in walker.problems if problem.file not in unreadable)
     warn_about_unused_patterns(exclusions)
     elsewhere = [] if placed else found

@@ -25,8 +25,11 @@ from lab.tools.tryout.planning import Group
 from lab.tools.tryout.run import Ran
 
 DISCOVERY_FILE = "discovery.json"
-VERSION = 2
-"""Version 1 created the namespaces of the input, and asked with strict validation."""
+VERSION = 3
+"""Version 1 created the namespaces of the input, and asked with strict validation.
+
+Version 2 left out what an overlay repeats, and named every release ``release-name``.
+"""
 
 
 def add_stage(group: Group, source: Input) -> Group:
@@ -64,5 +67,13 @@ def read_exchanges(results: Sequence[Ran], source: Input) -> dict[Cell, Exchange
             continue
         renderings = render_charts(source, Discovery(json.loads(raw[DISCOVERY_FILE]))) if source.charts else []
         questions = plan_questions(source, renderings)
-        exchanges[reading.cell] = Exchange(questions=questions, answers=parse_answers(raw[dry_run.FILE]))
+        stored = parse_answers(raw[dry_run.FILE]).values()
+        if len(stored) != len(questions.submissions):
+            console.print_error(
+                f"{reading.cell.label}: helm has not rendered the same objects again; repeat the command"
+            )
+            continue
+        # A generated name differs in each rendering, but the order does not.
+        answers = {entry.key: answer for entry, answer in zip(questions.submissions, stored, strict=True)}
+        exchanges[reading.cell] = Exchange(questions=questions, answers=answers)
     return exchanges

@@ -8,7 +8,6 @@ from typing import NamedTuple
 from lab.core.model import (
     EXIT_FALSIFIED,
     EXIT_LEFT_BEHIND,
-    EXIT_NODE,
     EXIT_UNKNOWN,
     EXIT_USAGE,
     JSON,
@@ -18,13 +17,14 @@ from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.results.reading import Reading
 from lab.terminal import console
+from lab.tools.check.closing import advise
 from lab.tools.common.accounting import show_unevaluated
 from lab.tools.common.unevaluated import ABOUT_PODS
 from lab.tools.tryout import adhoc, classes, namespaces, strict, unmeasured
 from lab.tools.tryout.document import build_document
 from lab.tools.tryout.modes import Shown
 from lab.tools.tryout.objects import Checked
-from lab.tools.tryout.output import pod_changes as changes_output
+from lab.tools.tryout.output import opening
 from lab.tools.tryout.output.titles import choose_titles
 from lab.tools.tryout.planning import PodPlan, list_errors
 from lab.tools.tryout.pod_changes import Measured, PodChanges, compare_versions
@@ -42,18 +42,22 @@ class Report(NamedTuple):
 
 
 def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, results: Sequence[Ran]) -> Report:
-    """Print what the nodes add to the verdict, and which pods they have not measured."""
+    """Print the answer, the values of the pods, and which pods were not measured."""
     runs = [run for ran in results for run in _list_runs(ran)]
     titles = {name: title for ran in results for name, title in choose_titles(ran.group.workloads).items()}
     changes = compare_versions(runs, titles, classes.drop_all(checked.verdict).comparisons)
     verdict = classes.drop_measured(checked.verdict, changes)
     missing = [*source.unmeasured, *plan.unmeasured, *(pod for ran in results for pod in ran.list_unmeasured())]
 
+    if trial.flags.gates:
+        console.show(f"With {', '.join(trial.flags.gates)}:")
+    opening.show(verdict, changes, source.walker.exclusions, len({pod.workload.number for pod in missing}))
     _show_invalid(plan, checked)
-    changes_output.show(changes)
-    changes_output.show_classes(verdict)
     codes = [code for ran in results for code in _show_group(trial, ran, changes)]
-    errors = _list_errors(source, plan, results)
+    errors = _list_errors(plan, results)
+    has_errors = source.has_errors and not trial.flags.allows_unjudged
+    if has_errors:
+        errors.append("a file that may have a pod cannot be read: correct it, or add --allow-unjudged")
     for message in errors:
         console.print_error(message)
     unmeasured.show(missing, checked.judged, errors)
@@ -61,18 +65,19 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
     fails = trial.flags.strict and bool(failures)
     if fails:
-        console.show(f"\n--strict fails: {', '.join(failures)}.", "bold red")
+        advice = advise(verdict, "lab try") if failures == verdict.list_failures() else ""
+        console.show("")
+        console.show(printable(f"--strict fails: {', '.join(failures)}. {advice}"), "bold red")
 
     codes += [pod.code for pod in missing]
     if plan.invalid:
         codes.append(trial.mode.rejection_code)
-    if verdict.unanswered:
-        codes.append(EXIT_NODE)
-    if source.has_errors:
+    if has_errors:
         codes.append(EXIT_USAGE)
     invalid = [Unmeasured(own, f"it is invalid: {'; '.join(list_errors(own))}", EXIT_UNKNOWN) for own in plan.invalid]
     not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in (*missing, *invalid)]
-    return Report(build_document(verdict, changes, failures, not_measured), choose_exit_code(codes, fails=fails))
+    code = choose_exit_code([choose_exit_code(codes, fails=fails), verdict.fault_code])
+    return Report(build_document(verdict, changes, failures, not_measured), code)
 
 
 def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
@@ -84,11 +89,9 @@ def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
     return combine_exit_codes(codes)
 
 
-def _list_errors(source: TryInput, plan: PodPlan, results: Sequence[Ran]) -> list[str]:
+def _list_errors(plan: PodPlan, results: Sequence[Ran]) -> list[str]:
     errors = [pod.reason for pod in plan.unmeasured if pod.code == EXIT_USAGE]
     errors += [str(ran.error) for ran in results if ran.error]
-    if source.has_errors:
-        errors.append("a file that may have a pod cannot be read: correct it, or leave it out with --exclude")
     return list(dict.fromkeys(errors))
 
 

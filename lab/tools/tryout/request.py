@@ -26,6 +26,7 @@ class TryFlags:
     results: Path | None = None
     artifacts: Path | None = None
     strict: bool = False
+    allows_unjudged: bool = False
     as_json: bool = False
     node_cpus: int = 0
     node_memory_mib: int = 0

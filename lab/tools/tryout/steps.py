@@ -12,6 +12,7 @@ from lab.tools.tryout import objects, remote_check
 from lab.tools.tryout.choice import choose_mode
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.live import Live
+from lab.tools.tryout.output import opening
 from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
 from lab.tools.tryout.reading import TryInput, read
 from lab.tools.tryout.report import Report, choose_exit_code, report
@@ -44,13 +45,19 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
 
 
 def _check_first(trial: Trial, source: TryInput, folders: ExitStack, on_kept: OnKept) -> Report:
-    """The API servers run without a node, so their verdict is printed before anything can happen to the pods."""
+    """The API servers run without a node. Their verdict is printed whatever happens to the pods."""
     checked = objects.conclude(trial, source, objects.ask_locally(trial, source))
-    plan = plan_pods(trial, source.workloads, checked.judged, folders)
-    for group in plan.groups:
-        for cell, answers in checked.judged.by_version.items():
-            answers.hand_over(cell, group.lab.experiment, group.submitted)
-    results = run_groups(plan.groups, on_kept)
+    try:
+        plan = plan_pods(trial, source.workloads, checked.judged, folders)
+        if plan.groups:
+            opening.announce(checked.verdict)
+        for group in plan.groups:
+            for cell, answers in checked.judged.by_version.items():
+                answers.hand_over(cell, group.lab.experiment, group.submitted)
+        results = run_groups(plan.groups, on_kept)
+    except BaseException:
+        opening.show(checked.verdict, (), source.walker.exclusions, len(source.workloads))
+        raise
     return report(trial, source, checked, plan, results)
 
 

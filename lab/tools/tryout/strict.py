@@ -9,7 +9,7 @@ from lab.answers.outcomes import State
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
 from lab.stages.common.admission import read_admissions
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import NOTHING_JUDGED, Verdict
 from lab.tools.tryout.pod_changes import Measured, PodChanges
 
 
@@ -21,6 +21,8 @@ def list_failures(
     ``invalid_pods`` were not sent to a node, because no version accepts them.
     """
     failures = verdict.list_failures(entry for changes in pods for entry in changes.entries)
+    if runs and failures == [NOTHING_JUDGED]:
+        failures = []
     effects = {entry.effect for comparison in verdict.comparisons for entry in comparison.entries}
     # The pod of a rejected workload is rejected too.
     if len(verdict.versions) == 1 and Effect.REJECTED not in effects:

@@ -1,19 +1,23 @@
 """Small folders and their exit codes, on the real API servers of two versions. All cases share these servers."""
 
+import functools
 import json
 import re
 import shlex
 import shutil
+import subprocess
 from contextlib import ExitStack, nullcontext
 from typing import NamedTuple
 
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
 
 from lab.cli.main import main
-from lab.core.model import Cell
 from lab.kubernetes import api_server
 from lab.kubernetes.releases import Releases
 from tests.conftest import NEWEST, require_version
+from tests.helpers.captures import ROOT
 from tests.tools.check.samples import (
     SETTINGS,
     join,
@@ -50,6 +54,11 @@ LEGACY = (
     + "{{ end }}"
 )
 OFFICE = write_chart(policy=write_policy('{{ required "office is required" .Values.office }}'))
+OVERLAY = {
+    "base/a.yaml": VALID,
+    "base/kustomization.yaml": "resources: [a.yaml]",
+    "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]",
+}
 INT32 = "{type: integer, format: int32, maximum: 4294967295}"
 SOPS = "sops: {mac: 'ENC[AES256_GCM]'}"
 
@@ -66,7 +75,7 @@ def gauge(group, version="v1", size=1):
 
 
 CASES = {
-    "a valid object": Case({"a.yaml": VALID}, 0, "Passed: 1 of 1 object compared."),
+    "a valid object": Case({"a.yaml": VALID}, 0, "Passed: 1 of 1 object compared;"),
     "a new rejection": Case({"a.yaml": POLICY}, 1, "NetworkPolicy office (a.yaml:9)"),
     "three ranges": Case({"a.yaml": write_policy(rest="        - ipBlock: {cidr: 198.51.100.7/24}\n        - ipBlock: {cidr: 203.0.113.9/24}")}, 1, "3 such reasons in all"),
     "behind an unknown field": Case({"a.yaml": write_policy(rest="  description: office")}, 1, NEWLY_REJECTED),
@@ -86,7 +95,7 @@ CASES = {
             "base/a.yaml": EMPTY_BLOCK, "base/kustomization.yaml": "resources: [a.yaml]", "dev/kustomization.yaml": "resources: [../base]",
             "prod/limits.yaml": LIMITS, "prod/kustomization.yaml": "resources: [../base, limits.yaml]",
         },
-        0, "Pods on v1.37.1: 1 Burstable, 1 Guaranteed.",
+        0, "Pods on v1.37.1: 2 Burstable, 1 Guaranteed.",
     ),
     "a pod that Pod Security refuses": Case({"a.yaml": join(RESTRICTED, EMPTY_BLOCK)}, 1, "Failed: 1 pod rejected", f". {ONE}"),
     "the classes and the account of a pod": Case({"a.yaml": write_deployment(pod="priorityClassName: high, runtimeClassName: kata, serviceAccountName: web")}, 0, "Passed", f". {ONE}"),
@@ -96,10 +105,10 @@ CASES = {
     "nothing to judge": Case({"README.md": POLICY}, 2, "no Kubernetes object is left"),
     "an unreadable file": Case({"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"),
     "an unreadable file beside a rejection": Case({"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"),
-    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "Passed: 1 of 2 objects compared; 1 lacks its CRD."),
+    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "Passed: 1 of 2 objects compared; 1 lacks its CRD;"),
     "a definition in each environment": Case(
         {"prod/a.yaml": join(write_definition("two.example"), gauge("two.example")), "dev/a.yaml": join(write_definition("two.example", "v2"), gauge("two.example", "v2"))},
-        0, "Passed: 4 of 4 objects judged.", f". {ONE}",
+        0, "Passed: 4 of 4 objects judged;", f". {ONE}",
     ),
     "a rejection by the second copy of a definition": Case(
         {
@@ -108,20 +117,30 @@ CASES = {
         },
         1, "Gauge small (prod/a.yaml:1)",
     ),
-    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", "v2"), gauge("both.example", "v2"))}, 0, "1 has conflicting CRDs"),
-    "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object: next"),
-    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 is an unused patch", f". {ONE}"),
+    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", size="{type: string}"), gauge("both.example"))}, 0, "1 has conflicting CRDs"),
+    "a rejection by one of two equally near definitions": Case({"a.yaml": join(write_definition("tie.example"), write_definition("tie.example", size=INT32), gauge("tie.example"))}, 1, NEWLY_REJECTED),
+    "a quoted and an unquoted number": Case({"a.yaml": f"{SETTINGS}data: {{a: 1.10}}", "b.yaml": f"{SETTINGS}data: {{a: '1.10'}}"}, 1, "rejects 1 of 2", f". {ONE}"),
+    "an unrendered template": Case({"a.yaml": VALID, "b.yaml.j2": SETTINGS}, 1, "the file is a template"),
+    "an impossible namespace": Case({"a.yaml": VALID}, 2, "cannot be a namespace", f". -n shop,web {BOTH}"),
+    "a rejection in a patch": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "office in dev/ (base/a.yaml:9, value in dev/open.yaml:9)"),
+    "an excluded base": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "1 of 1 object", f". --exclude /base {BOTH}"),
+    "an excluded resource": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS}, 0, "Passed: 1 of 1", f". --exclude a.yaml {BOTH}"),
+    "the resource of an unused component": Case({"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED),
+    "a generated name": Case(write_chart(a=write_object("ConfigMap", "a{{ randNumeric 9 }}", rest="date: {}")), 0, "1 of 1 object compared; 1 rejected by both"),
+    "broken values with any name": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/prod.yaml": "office: a\n\tb: c"}, 1, "cannot be read. app/prod.yaml"),
+    "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object. next"),
+    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 is a patch", f". {ONE}"),
     "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 is encrypted", f". {ONE}"),
     "a base that its overlay corrects": Case(
         {"base/a.yaml": POLICY, "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
-        1, "--exclude /base",
+        1, "NetworkPolicy office (base/a.yaml:9)",
     ),
     "a base that its overlay completes": Case(
         {"base/a.yaml": write_policy("CIDR"), "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
         0, "1 is an incomplete base", f". {ONE}",
     ),
     "a remote base": Case({"far/kustomization.yaml": "resources: [https://git.example/base]", "a.yaml": VALID}, 1, "far: the lab does not fetch"),
-    "the capabilities of the cluster": Case(write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared."),
+    "the capabilities of the cluster": Case(write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared;"),
     "a kind of a definition among the capabilities": Case(
         write_chart(a='{{ if .Capabilities.APIVersions.Has "has.example/v1/Gauge" }}\n' + POLICY + "{{ end }}") | {"crds.yaml": write_definition("has.example")}, 1, NEWLY_REJECTED
     ),
@@ -132,7 +151,7 @@ CASES = {
     "the values of -f": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"}, 1, NEWLY_REJECTED, f"app -f env/prod.yaml {BOTH}"),
     "placeholders in the defaults": Case(write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}") | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"}, 0, "1 is an incomplete base"),
     "test values that repeat deployed ones": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "with app/values-prod.yaml"),
-    "only test values": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"}, 1, "--exclude /app/ci/a.yaml"),
+    "only test values": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"}, 1, "value in app/ci/a.yaml:1"),
     "values next to the chart": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "prod.yaml": "office: 192.0.2.1/24"}, 1, "with prod.yaml"),
     "a lookup of a custom kind": Case(
         write_chart(a=SETTINGS, b='{{ if or (lookup "far.example/v1" "Issuer" "" "a") (lookup "far.example/v1" "Issuer" "a" "").items }}\n' + POLICY + "{{ end }}"), 0, "Passed: 1 of 1"
@@ -147,9 +166,32 @@ CASES = {
     "one template as the argument": Case(write_chart(a=POLICY), 1, NEWLY_REJECTED, f"app/templates/a.yaml {BOTH}"),
     "a manifest among the files of a chart": Case(write_chart(a=SETTINGS) | {"app/files/a.yaml": POLICY}, 1, NEWLY_REJECTED, f"app app/files/a.yaml {BOTH}"),
 }  # fmt: skip
-ONLY_EXCLUDED = [
-    "an undecodable object", "a group without a dot", "an unreadable file", "a base that its overlay corrects", "a remote base", "a highest version",
+FOLDERS = ROOT / "tests/data/check"
+QUOTING_HELM = ("secret-in-errors", "values-typo")
+HARMED = [
+    {"app/a.yaml": POLICY},
+    {"app/patch-day.yaml": POLICY},
+    {"app/a.yaml": POLICY, "app/kustomization.yaml": "resources: [a.yaml]"},
+    {"app/a.yaml": VALID, "app/b.yaml": POLICY, "app/kustomization.yaml": "resources: [a.yaml]\npatches: [{path: b.yaml}]"},
+    {"app/a.yaml": gauge("more.example"), "crds/a.yaml": write_definition("more.example", size=INT32)},
+    OFFICE | {"app/values.yaml": "office: 192.0.2.1/24"},
+    OFFICE | {"app/values-prod.yaml": "office: 192.0.2.1/24"},
 ]  # fmt: skip
+EXPORT = write_definition("more.example").replace("example}", "example, uid: a}", 1)
+ADDITIONS = [
+    {"dev/kustomization.yaml": "namespace: dev\nresources: [../app]"},
+    {"fix/kustomization.yaml": "resources: [../app]\npatches: [{path: a.yaml}]", "fix/a.yaml": VALID},
+    {"one/kustomization.yaml": "resources: [../app/a.yaml]\npatches: [{path: a.yaml}]", "one/a.yaml": VALID},
+    {"far/kustomization.yaml": "resources: [../app, https://git.example/base]"},
+    {"map/kustomization.yaml": "configMapGenerator: [{name: a, files: [../app/a.yaml]}]"},
+    {"app/kustomization.yaml": "resources: []"},
+    {"app/values-dev.yaml": "office: 192.0.2.0/24"},
+    {"app/values-test.yaml": "office:\n\ta: b"},
+    {"crds.yaml": EXPORT},
+    {"app/export.yaml": EXPORT},
+    {"app/broken.yaml": f" {SETTINGS}"},
+    {"kustomization.yaml": "resources: ["},
+]
 
 
 @pytest.fixture(scope="module")
@@ -157,20 +199,26 @@ def servers(cache, artifacts):
     require_version(OLD)
     releases = Releases(cache=cache, artifacts=artifacts, progress=print)
     with ExitStack() as stack:
-        cells = [Cell(distro="upstream", version=version) for version in (OLD, NEWEST)]
-        yield {cell: stack.enter_context(api_server.start(cache, releases, cell)) for cell in cells}
+
+        @functools.cache
+        def get_server(cell, start=api_server.start):
+            return stack.enter_context(start(cache, releases, cell))
+
+        yield get_server
 
 
 @pytest.fixture
 def check(servers, cache, tmp_path, monkeypatch, capfd):
     """Return a function that writes files and checks them. It returns the exit code, and both streams."""
     monkeypatch.setenv("LAB_CACHE", str(cache))
-    monkeypatch.setattr(api_server, "start", lambda cache, releases, cell: nullcontext(servers[cell]))
+    monkeypatch.setattr(api_server, "start", lambda cache, releases, cell: nullcontext(servers(cell)))
     monkeypatch.chdir(tmp_path)
 
     def run(files, arguments):
         if any(name.endswith("Chart.yaml") for name in files) and not shutil.which("helm"):
             pytest.skip("helm is not installed")
+        for version in re.findall(r"v1\.[\w.-]+", arguments):
+            require_version(version)
         write_files(files)
         code = main(["check", *shlex.split(arguments)])
         return code, *capfd.readouterr()
@@ -185,9 +233,30 @@ def test_the_exit_code_is_the_verdict(check, name):
 
     assert case.words in " ".join((output + errors).split())
     assert code == case.code
-    if name in ONLY_EXCLUDED:
-        [flags] = re.findall(r"nobody deploys: (.*)", output)
-        assert check({}, f"{case.arguments} {flags}")[0] == 0
+    if "--allow-unjudged" in output:
+        assert check({}, f"{case.arguments} --allow-unjudged")[0] == 0
+
+
+@pytest.mark.parametrize("transcript", sorted(FOLDERS.glob("*.txt")), ids=lambda path: path.stem)
+def test_the_whole_output_for_a_folder(check, transcript):
+    """The first line of a transcript is the command, which runs in the folder of the same name."""
+    command, _, expected = transcript.read_text().partition("\n")
+    folder = transcript.with_suffix("")
+    files = {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    code, output, _ = check(files, command.removeprefix("$ lab check "))
+    if transcript.stem in QUOTING_HELM and not subprocess.getoutput("helm version --short").startswith("v4"):
+        pytest.skip("the transcript has the words of helm 4")
+    assert f"{output}exit code {code}\n" == expected
+
+
+@settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
+@given(st.sampled_from(HARMED), st.lists(st.sampled_from(ADDITIONS), min_size=1, max_size=4), st.booleans())
+def test_more_input_never_hides_a_new_rejection(check, harmed, additions, allows_unjudged):
+    shutil.rmtree("input", ignore_errors=True)
+    files = {f"input/{name}": text for own in (*additions, harmed) for name, text in own.items()}
+    flag = "--allow-unjudged" if allows_unjudged else ""
+    code, output, _ = check(files | {"input/other.yaml": SETTINGS}, f"input {BOTH} {flag}")
+    assert (code, "newly rejected" in output.splitlines()[-1]) == (1, True)
 
 
 def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
@@ -206,6 +275,7 @@ def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
         "a.yaml": join(POLICY, *secrets),
         **write_chart(a=write_object("Secret", "a", rest=f"stringData: {{password: *{password}}}")),
         "literal/kustomization.yaml": f"secretGenerator: [{{name: a, literals: [password={password}, user]}}]",
+        "file/kustomization.yaml": f"secretGenerator: [{{name: a, files: [password={password}]}}]",
         "nameless/kustomization.yaml": "resources: [a.yaml]",
         "nameless/a.yaml": f"apiVersion: v1\nkind: Secret\nstringData: {{password: {password}}}",
     }

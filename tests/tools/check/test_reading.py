@@ -67,12 +67,19 @@ def test_objects_of_any_kind_have_their_lines_and_keys(read):
         ({"kustomization.yaml": "resources: ["}, "kustomization.yaml", Gap.UNREADABLE),
         (write_chart(a=SERVICE), "app", Gap.NOT_RENDERED),
         ({"service.yaml.bak": SERVICE}, "service.yaml.bak", Gap.OTHER_FORMAT),
+        ({"a.yaml": f" {SERVICE}"}, "a.yaml", Gap.UNREADABLE),
+        ({"a.json": '{"kind": "Service", "metadata": {"na'}, "a.json", Gap.UNREADABLE),
+        ({"a.yaml": "\x1b[36mapiVersion\x1b[0m: v1\n\x1b[36mkind\x1b[0m: Pod"}, "a.yaml", Gap.UNREADABLE),
+        ({"a.yaml": "404: Not Found"}, "a.yaml", Gap.NO_OBJECT),
+        ({"a.yaml": "version https://lfs.example/spec/v1\noid sha256:4d7a\nsize 9"}, "a.yaml", Gap.NO_OBJECT),
+        ({"ci.yaml": "steps: ["}, "ci.yaml", Gap.NO_OBJECT),
+        ({"prod.yaml": "extraObjects:\n- apiVersion: v1\n  kind: ConfigMap\n{{ end }}"}, "prod.yaml", Gap.NO_OBJECT),
         ({"main.jsonnet": "{}"}, "main.jsonnet", Gap.OTHER_FORMAT),
         ({".k8s/service.yaml": SERVICE}, ".k8s", Gap.NOT_ENTERED),
         ({"a.yaml": f"{SERVICE}sops: {{mac: 'ENC[AES256_GCM]'}}\n"}, "Service web (a.yaml:1)", Gap.ENCRYPTED),
         ({"vault.yaml": "$ANSIBLE_VAULT;1.1;AES256\n6162"}, "vault.yaml", Gap.ENCRYPTED),
         (
-            {"kustomization.yaml": "resources: []", "patches/a.yaml": SERVICE},
+            {"kustomization.yaml": "resources: []", "patches/a.yaml": f"{SERVICE}$patch: delete"},
             "Service web (patches/a.yaml:1)",
             Gap.PATCH,
         ),
@@ -86,15 +93,20 @@ def test_what_may_have_an_object_and_is_not_sent_is_named(read, files, name, gap
     "files",
     [
         {"admin.yaml": "apiVersion: v1\nkind: Config\nclusters: []\n"},
-        {"README.md": SERVICE, "ci.yaml": "steps: [", "deploy.sh": f"#!/bin/sh\n{SERVICE}"},
-        {"prod.yaml": "extraObjects:\n- apiVersion: v1\n  kind: ConfigMap\n  data: {{ toYaml .a }}\n{{ end }}"},
+        {"README.md": SERVICE, "ci.yaml": "steps: []", "deploy.sh": f"#!/bin/sh\n{SERVICE}"},
     ],
 )
 def test_documentation_and_the_files_of_other_tools_are_no_parts(read, files):
     assert read(files).parts == []
 
 
-@pytest.mark.parametrize(("rest", "gaps"), [("", []), ("patches: [{path: small.yaml}]", [("base", Gap.NOT_RENDERED)])])
+@pytest.mark.parametrize(
+    ("rest", "gaps"),
+    [
+        ("", []),
+        ("patches: [{path: small.yaml}]", [("Service web (base/small.yaml:1)", Gap.PATCH), ("base", Gap.NOT_RENDERED)]),
+    ],
+)
 def test_without_a_build_a_kustomization_still_sets_the_namespace(read, rest, gaps):
     files = {
         "base/kustomization.yaml": f"namespace: shop\nresources: [service.yaml]\n{rest}",
@@ -119,7 +131,7 @@ def test_a_namespace_selects_objects_and_places_the_others(read):
 
 
 @needs_kubectl
-def test_a_base_is_judged_only_where_no_overlay_repeats_it(read):
+def test_every_object_of_a_base_and_of_its_overlay_is_judged(read):
     files = {
         "base/kustomization.yaml": "resources: [a.yaml]",
         "base/a.yaml": join(SERVICE, SETTINGS),
@@ -131,7 +143,9 @@ def test_a_base_is_judged_only_where_no_overlay_repeats_it(read):
         ("ConfigMap prod-settings", "DEPLOYED"),
         ("ConfigMap settings", "BASE"),
         ("Service prod-web", "DEPLOYED"),
+        ("Service web", "BASE"),
         ("ServiceAccount prod-web", "DEPLOYED"),
+        ("ServiceAccount web", "BASE"),
     ]
 
 
@@ -139,7 +153,7 @@ def test_the_files_of_a_kustomization_with_a_remote_base_are_still_judged(read):
     service, failure = read(
         {"kustomization.yaml": "resources: [a.yaml, https://git.example/base]", "a.yaml": SERVICE}
     ).parts
-    assert (service.title, service.role, failure.gap) == ("Service web", Role.BASE, Gap.BUILD_FAILED)
+    assert (service.title, service.role, failure.gap) == ("Service web", Role.BASE, Gap.REMOTE_BASE)
 
 
 def test_what_a_controller_deploys_is_named(read):
@@ -220,7 +234,7 @@ VALUES = st.recursive(
     )
 )
 def test_every_document_with_a_header_becomes_a_part_with_a_key_of_its_own(objects):
-    origin = Origin(name="a.yaml", file="a.yaml", excludable="a.yaml", unit=Unit(name="a.yaml", folder="."))
+    origin = Origin(name="a.yaml", file="a.yaml", unit=Unit(name="a.yaml", folder="."))
     parts = list(list_parts(read_documents(yaml.safe_dump_all(objects), "a.yaml"), origin, None))
 
     assert len({part.key for part in parts}) == len(objects)

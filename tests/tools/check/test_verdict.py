@@ -8,7 +8,6 @@ import pytest
 
 from lab.cli.main import main
 from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
-from lab.tools.check import output
 from lab.tools.check.answers import Answer, Outcome, format_answers, parse_answers
 from lab.tools.check.servers import Servers
 from tests.helpers.platforms import run_lab
@@ -40,6 +39,10 @@ def accept(*warnings, **spec):
 
 def reject(*causes, outcome=Outcome.JUDGED, status=422):
     return Answer(outcome=outcome, status=status, causes=causes)
+
+
+def about(field):
+    return Cause(field=field, type=REQUIRED, text=f"{field}: {REQUIRED}")
 
 
 def admit(qos, *causes):
@@ -99,9 +102,8 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
     assert text == (
         f"From v1.34.0 to v1.35.0, 2 objects are newly rejected, of 3 objects compared. Newly rejected - {REASON} "
         "Gauge a (a.yaml:5); also: Gauge b (b.yaml:5) "
-        f"Not judged - Because no CustomResourceDefinition of the input serves the kind: Gauge d (d.yaml:1). {output.ABOUT_CREATING} "
-        "Failed: 2 objects newly rejected; 3 of 4 objects compared; 1 lacks its CRD. "
-        "For 1 object, add this file to the input: kubectl get crds -o yaml > crds.yaml"
+        "Not judged - Because the input lacks its CRD. Add the CRDs: kubectl get crds -o yaml > crds.yaml Gauge d (d.yaml:1) "
+        "Failed: 2 objects newly rejected; 3 of 4 objects compared; 1 lacks its CRD; no pod was judged. Correct that before the upgrade."
     )
     assert (code, document["failures"]) == (1, ["2 objects newly rejected"])
     assert document["coverage"] == {"objects": 4, "compared": 3}
@@ -112,6 +114,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         "file": "a.yaml",
         "line": 1,
         "field_line": 5,
+        "value_in": None,
         "quantity": "response",
         "a": "accepted",
         "b": f"rejected: {REASON}",
@@ -123,7 +126,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
     ("answers", "words", "code"),
     [
         ((REJECTED,), "The API server of v1.34.0 rejects 1 of 1 object. Rejected - spec.size", 1),
-        ((UNSERVED,), "Failed: 1 object rejected; 1 of 1 object judged.", 1),
+        ((UNSERVED,), "Failed: 1 object rejected; 1 of 1 object judged;", 1),
         ((accept("old"),), "accepts 1 object. Warnings - old Gauge a", 0),
         ((REJECTED, REJECTED), "Both versions reject 1. Rejected by both versions - spec.size", 0),
         ((REJECTED, reject(REWORDED)), "Rejected by both versions - spec.size: Too long", 0),
@@ -133,19 +136,23 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((reject(FORBIDDEN), reject(Cause(type="Status 400", text="cannot decode"))), "Newly rejected - cannot decode", 1),
         ((REJECTED, ACCEPTED), f"1 object is newly accepted, of 1 object compared. Newly accepted - Was rejected: {REASON}", 0),
         ((REJECTED, ACCEPTED, REJECTED), "From v1.35.0 to v1.36.0, 1 object is newly rejected", 1),
+        ((ACCEPTED, REJECTED, REJECTED), "Failed: 1 object newly rejected", 1),
+        ((reject(about("a[0].b.c")), reject(about("a[0].b[1].c"))), "1 rejected by both versions", 0),
+        ((reject(about("a[0].b")), reject(about("a[1].b"))), "Failed: 1 object newly rejected", 1),
+        ((ACCEPTED, UNSERVED), "must be corrected before the upgrade", 1),
         ((ACCEPTED, accept("old", size=3)), "New warnings - old Gauge a (a.yaml:1)", 0),
-        ((accept("old"), accept("old")), "differs, of 1 compared. Both versions warn about 1 object", 0),
+        ((accept("old"), accept("old")), "differs, of 1 compared. Warnings of both versions - old, in Gauge a", 0),
         ((ACCEPTED, accept(size=3, mode=1)), "no object is newly rejected or differs, of 1 compared. Defaults", 0),
         ((accept(other=1), accept(other=1, size=3)), "now kept - spec.size: 3, in Gauge a (a.yaml:5)", 0),
-        ((ACCEPTED, Answer(status=409)), "of 1 compared. Passed: 1 of 1 object compared.", 0),
-        ((UNDEFINED, UNDEFINED), "Nothing failed, but 0 of 1 object compared; 1 lacks its CRD.", 0),
-        ((UNDEFINED,), "could judge no object. Not judged", 0),
+        ((ACCEPTED, Answer(status=409)), "of 1 compared. Passed: 1 of 1 object compared;", 0),
+        ((UNDEFINED, UNDEFINED), "Failed: no object was judged; 0 of 1 object compared; 1 lacks its CRD.", 1),
+        ((UNDEFINED,), "could judge no object. Not judged", 1),
         ((ACCEPTED, UNDEFINED), "Newly rejected - no matches for kind", 1),
         ((UNSERVED, ACCEPTED), "1 object is newly accepted", 0),
-        ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind To leave out what nobody deploys: --exclude /a.yaml", 1),
-        ((ACCEPTED, REFUSED), "1 has a CRD that is not served", 0),
-        ((ACCEPTED, FAILED), "without a verdict. Gauge a (a.yaml:1): v1.35.0: etcd is down Failed: 1 part", 1),
-        ((ACCEPTED, None), "Incomplete: no answer from v1.35.0; 1 of 1 object judged.", 5),
+        ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind Failed: 1 part", 1),
+        ((ACCEPTED, REFUSED), "1 has a CRD that is not served", 1),
+        ((ACCEPTED, FAILED), "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Failed: 1 part", 1),
+        ((ACCEPTED, None), "Incomplete: no answer from v1.35.0; 1 of 1 object judged;", 5),
     ],
 )  # fmt: skip
 def test_what_the_text_says_and_whether_the_check_fails(check, answers, words, code):
@@ -178,7 +185,7 @@ def test_a_pod_adds_its_admission_and_its_class(check, workload, pod, words, cod
     [("patch.yaml", reject(INCOMPLETE), 0), ("patch.yaml", REJECTED, 1), ("a.yaml", reject(INCOMPLETE), 1)],
 )
 def test_only_an_incomplete_object_in_a_likely_file_is_a_patch(check, file, answer, code):
-    assert check({file: gauge()}, a=(answer,))[0] == code
+    assert check({file: gauge(), "b.yaml": gauge("b")}, a=(answer,), b=(ACCEPTED,))[0] == code
 
 
 @pytest.mark.parametrize(
@@ -195,7 +202,10 @@ def test_a_document_without_metadata_that_no_version_serves_configures_a_tool(ch
     code, text, _ = check(
         {"a.yaml": "apiVersion: lint/v1\nkind: Rules", "b.yaml": gauge("b")}, a=(UNSERVED,), b=(ACCEPTED,)
     )
-    assert (code, text.rpartition("Passed: ")[2]) == (0, "1 of 2 objects judged; 1 configures a tool.")
+    assert (code, text.rpartition("Passed: ")[2]) == (
+        0,
+        "1 of 2 objects judged; 1 configures a tool; no pod was judged.",
+    )
 
 
 def test_a_conflict_names_the_definitions(check):
@@ -246,7 +256,7 @@ def test_what_a_chart_changes_between_versions_is_no_change_and_hides_no_rejecti
     [entry] = document["entries"]
     assert (code, [change["name"] for change in entry["changes"]]) == (1, names)
     assert "Rendered only for v1.34.0: Gauge old (app/templates/old.yaml). Rendered only for v1.35.0: Gauge new" in text
-    assert text.endswith("newly rejected; 1 of 3 objects compared; 2 rendered for only some versions.")
+    assert "newly rejected; 1 of 3 objects compared; 2 rendered for only some versions;" in text
 
 
 @needs_helm
@@ -268,7 +278,9 @@ def test_what_other_values_only_repeat_is_counted_once(check):
 def test_values_that_no_longer_render_fail_even_if_others_do(check, minor, gap, code):
     failing = only_for(minor, '{{ if .Values.prod }}{{ fail "no" }}{{ end }}')
     actual, _, document = check(
-        write_chart(a=gauge(), b=failing) | {"app/values-prod.yaml": "prod: true"}, a=(ACCEPTED,) * 2
+        write_chart(a=gauge(), b=failing) | {"app/values-prod.yaml": "prod: true"},
+        "--allow-unjudged",
+        a=(ACCEPTED,) * 2,
     )
     assert (actual, [(part["file"], part["gap"]) for part in document["not_judged"]]) == (
         code,
@@ -278,8 +290,8 @@ def test_values_that_no_longer_render_fail_even_if_others_do(check, minor, gap, 
 
 @needs_helm
 def test_an_empty_rendering_is_no_failure(check):
-    code, text, _ = check(write_chart(a=""), a=(ACCEPTED,))
-    assert (code, "it renders no object: app" in text) == (0, True)
+    code, text, _ = check(write_chart(a="") | {"a.yaml": gauge()}, a=(ACCEPTED,))
+    assert (code, "it renders no object. app" in text) == (0, True)
 
 
 def test_stored_answers_are_read_as_they_were():
@@ -295,3 +307,34 @@ def test_a_system_without_the_binaries_is_refused_at_once(tmp_path):
 def test_the_advice_names_the_command_that_was_run(check, command):
     _, text, _ = check({"a.yaml": gauge(), "main.jsonnet": "{}"}, command=command, a=(ACCEPTED,))
     assert f"COMMAND | lab {command} -" in text
+
+
+@pytest.mark.parametrize("command", ["check", "try"])
+@pytest.mark.parametrize(
+    "files", [{"b.yaml.j2": SETTINGS}, {"b.yaml": f" {SETTINGS}"}, {"b.yaml": "kind: A\nmetadata: {name: b}"}]
+)
+def test_the_flag_excuses_a_gap_and_no_harm(check, command, files):
+    flags = "--strict" if command == "try" else ""
+    allowing = f"{flags} --allow-unjudged"
+    assert check(files, allowing, command, a=(ACCEPTED,) * 2)[0] != 0
+    assert check({"a.yaml": gauge()}, flags, command, a=(ACCEPTED,) * 2)[0] == 1
+    assert check(files, allowing, command, a=(ACCEPTED, REJECTED))[0] == 1
+    assert check(files, allowing, command, a=(ACCEPTED, FAILED))[0] == 1
+    code, text, _ = check(files, allowing, command, a=(ACCEPTED,) * 2)
+    assert (code, "b.yaml" in text) == (0, True)
+
+
+@pytest.mark.parametrize(("command", "flags"), [("check", ""), ("try", "--render --strict")])
+@pytest.mark.parametrize(
+    ("tool", "files"), [("helm", write_chart(a=SETTINGS)), ("kubectl", {"app/kustomization.yaml": "resources: []"})]
+)
+@pytest.mark.parametrize(
+    ("script", "code"), [("", 2), ("kill -9 $$", 5), ("exit 137", 5), ("echo no space left on device >&2; exit 1", 5)]
+)
+def test_no_flag_excuses_the_fault_of_a_tool(check, tmp_path, monkeypatch, command, flags, tool, files, script, code):
+    monkeypatch.setenv("PATH", str(tmp_path / ".bin"))
+    if script:
+        write_files({f".bin/{tool}": f"#!/bin/sh\n{script}"})
+        (tmp_path / ".bin" / tool).chmod(0o700)
+    actual, text, _ = check(files | {"a.yaml": gauge()}, f"{flags} --allow-unjudged", command, a=(ACCEPTED, REJECTED))
+    assert (actual, "1 object is newly rejected" in text) == (code, True)

@@ -1,0 +1,83 @@
+"""The last line of `lab check`: the verdict, what it rests on, and the remedy."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from lab.core.formatting import count
+from lab.report.changes.effects import Effect
+from lab.tools.check.parts import Gap
+from lab.tools.check.results import Result
+from lab.tools.check.verdict import Verdict
+from lab.tools.check.wording import RENDERERS, WORDS
+
+_RENDERED_NOUNS = ("Helm chart", "kustomization", "Helm release", "source")
+_FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)
+_DOWNLOADS = {Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY}
+
+
+def write_last_line(verdict: Verdict) -> str:
+    """Return a line such as ``Passed: 29 of 432 objects compared; 403 lack their CRD; no pod was judged.``."""
+    failures = verdict.list_failures()
+    if verdict.unanswered:
+        failures.insert(0, f"no answer from {', '.join(cell.label for cell in verdict.unanswered)}")
+    word = "Failed" if failures else "Passed"
+    clauses = "; ".join(filter(None, [", ".join(failures), *_list_grounds(verdict)]))
+    sentence = f"{'Incomplete' if verdict.fault_code else word}: {clauses}."
+    return " ".join(filter(None, [sentence, advise(verdict, "lab check"), name_renderers(verdict, "lab check")]))
+
+
+def _list_grounds(verdict: Verdict) -> Iterator[str]:
+    coverage = verdict.measure_coverage()
+    activity = "compared" if len(verdict.versions) > 1 else "judged"
+    yield f"{coverage.compared} of {count(coverage.total, 'object')} {activity}"
+    standing = [entry for own in verdict.comparisons for entry in own.standing if entry.effect is Effect.REJECTED]
+    if rejected := {member for entry in standing for member in entry.members}:
+        yield f"{len(rejected)} rejected by both versions"
+    for gap, number in coverage.gaps.items():
+        singular, plural = WORDS[gap].counted
+        yield f"{number} {singular if number == 1 else plural}"
+    if coverage.one_sided:
+        yield f"{coverage.one_sided} rendered for only some versions"
+    others = [result for result in verdict.results if result.gap not in (None, Gap.EMPTY) and not result.part.is_object]
+    if nouns := count_nouns(result for result in others if result.part.noun in _RENDERED_NOUNS):
+        yield f"{nouns} not rendered"
+    if nouns := count_nouns(result for result in others if result.part.noun not in _RENDERED_NOUNS):
+        yield f"{nouns} not judged"
+    if verdict.judged and not any(result.part.group_kind == ("", "Pod") for result in verdict.judged):
+        yield "no pod was judged"
+
+
+def count_nouns(members: Iterable[Result]) -> str:
+    """Return a phrase such as ``2 Helm charts and 1 file``."""
+    counts = [count(total, noun) for noun, total in Counter(result.part.noun for result in members).items()]
+    return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
+
+
+def advise(verdict: Verdict, program: str) -> str:
+    """Return the remedy for the gravest reason to fail, or nothing if there is none."""
+    gaps = verdict.group_gaps()
+    failing = set(filter(verdict.is_failure, gaps))
+    if verdict.unanswered:
+        return "The error above has the cause."
+    if fault := next((gap for gap in _FAULTS if gap in gaps), None):
+        return f"{gaps[fault][0].detail}: {WORDS[fault].advise(program)}"
+    if verdict.list_harms():
+        return "Correct that before the upgrade." if len(verdict.versions) > 1 else "Correct what is rejected."
+    if not verdict.judged:
+        remedies = [WORDS[gap].advise(program) for gap in gaps if WORDS[gap].remedy and (gap in failing or not failing)]
+        return f"To judge an object, {remedies[0] if remedies else 'correct the parts above.'}"
+    if not failing:
+        return ""
+    if failing <= _DOWNLOADS:
+        return "Add --download to fetch what is missing, or --allow-unjudged to pass without it."
+    return "Correct the parts above, or add --allow-unjudged to pass without them."
+
+
+def name_renderers(verdict: Verdict, program: str) -> str:
+    """Return a sentence with the pipe that renders what Flux or Argo CD deploys, unless the input is a pipe."""
+    deployed = [result.part for result in verdict.results if result.gap in (Gap.RELEASE, Gap.GIT_SOURCE)]
+    groups = {part.group_kind[0] for part in deployed if part.file != "<stdin>"}
+    pipes = [pipe for ending, pipe in RENDERERS.items() if any(group.endswith(ending) for group in groups)]
+    return f"For the releases and sources: {'; '.join(pipes).format(program=program)}" if pipes else ""

@@ -1,0 +1,113 @@
+"""Make an error of helm or Kustomize fit to print. Both quote their input, which can have the value of a Secret.
+
+No wording is recognized. A word is left out if the input has it as a value, if it is part of a quoted list or mapping,
+or if it does not look like language, as an encoded value does not. The names of files stay. With ``password: s3cret``
+in the input::
+
+    at '/password': 's3cret' does not match pattern    ->    at '/password': … does not match pattern
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import groupby, pairwise
+
+HIDDEN = "…"
+_MAX_LENGTH = 400
+_CREDENTIALS = re.compile(r"(?<=://)\S*@")
+_PARAMETER = re.compile(r"([?&](?!ref=|version=)[\w-]+=)[^\s&\"']+")
+_PASSWORD = re.compile(r"://[^\s:/]*:(\S+)@")
+_STRUCTURE = re.compile(r"(?:\{(?!\})|(?<![.\w])\[(?!\])|map\[).*[\]}]")
+_WORD = re.compile(r"[^\W_]+(?:\.[^\W_]+)*")
+_LANGUAGE = re.compile(r"[A-Z]{0,5}[a-z]*(?:[A-Z][a-z]{2,})*|[a-z]{0,5}\d{1,5}(?:[a-z]{1,5}\d?)?")
+_KEYS = re.compile(r"""^(?:[\s-]*(?:[\w./-]+:(?=\s|$)|"[^"]*":))+""")
+_COMMENT = re.compile(r"(?:^|\s)#+(?:\s.*)?$", re.MULTILINE)
+_PLACE = re.compile(r"""[("'`]*(?P<path>[^"'`=]*[/.][^"'`=]*?)/?(?::\d+)*[)"'`:,;]*""")
+
+
+def hide_credentials(text: str) -> str:
+    """Return a text whose URLs have no user, no password and no token."""
+    return _PARAMETER.sub(rf"\1{HIDDEN}", _CREDENTIALS.sub("", text))
+
+
+def mentions_secret(text: str) -> bool:
+    """Return whether a text may define a Secret."""
+    return "secret" in text.lower()
+
+
+def redact(error: str, texts: Iterable[str] | None = None, names: Collection[str] = ()) -> str:
+    """Return an error of a readable length without the values of ``texts``, which is None if no Secret is involved.
+
+    A word stays if it is a path that ends with one of the ``names``.
+    """
+    error = hide_credentials(error)
+    if texts is not None:
+        tokens = _STRUCTURE.sub(f" {HIDDEN} ", error).split()
+        private = _Values(texts).find(tokens)
+        shown = [HIDDEN if index in private and not _is_place(own, names) else own for index, own in enumerate(tokens)]
+        error = " ".join(token for token, _ in groupby(shown))
+    if len(error) <= _MAX_LENGTH:
+        return error
+    # Both tools put the place first and the cause last.
+    half = _MAX_LENGTH // 2
+    return f"{error[:half]} {HIDDEN} {error[-half:]}"
+
+
+def hide_passwords(error: str, addresses: Iterable[str]) -> str:
+    """Return an error without the passwords of some URLs. Of a malformed one, a parser quotes a piece."""
+    error = hide_credentials(error)
+    for password in _PASSWORD.findall(" ".join(addresses)):
+        for piece in filter(None, re.split("[/?#@]", password)):
+            error = re.sub(rf"(?<!\w){re.escape(piece)}(?!\w)", HIDDEN, error)
+    return error
+
+
+def _is_place(token: str, names: Collection[str]) -> bool:
+    match = _PLACE.fullmatch(token)
+    return match is not None and posixpath.basename(match["path"]) in names
+
+
+class _Values:
+    """The values of some texts in YAML, JSON or ``KEY=VALUE``. They are not parsed, because they may be malformed.
+
+    A value of several words is known by its pairs of words, so that a description does not hide every "is".
+    """
+
+    def __init__(self, texts: Iterable[str]) -> None:
+        self._words: set[str] = set()
+        self._whole: set[str] = set()
+        self._pairs: set[tuple[str, str]] = set()
+        for value in (value for text in texts for value in _split_values(text)):
+            words = _WORD.findall(value.casefold())
+            self._words.update(words)
+            self._pairs.update(pairwise(words))
+            if len(words) == 1:
+                self._whole.update(words)
+
+    def find(self, tokens: Sequence[str]) -> set[int]:
+        """Return the indices of the tokens that may have a value."""
+        words = [(index, word) for index, token in enumerate(tokens) for word in _WORD.findall(token)]
+        found = set()
+        for (before, previous), (index, word) in pairwise([(0, ""), *words]):
+            is_line_number = previous == "line" and word.isdigit()
+            if (previous.casefold(), word.casefold()) in self._pairs:
+                found |= {before, index}
+            elif not is_line_number and self._is_private(word, tokens[index]):
+                found.add(index)
+        return found
+
+    def _is_private(self, word: str, token: str) -> bool:
+        """A parser can quote only the start of a value."""
+        if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, word.split("."))):
+            return True
+        is_quoted = re.search(rf"""(?<!\w)["'`]{re.escape(word)}""", token) is not None
+        return is_quoted and any(own.startswith(word.casefold()) for own in self._words)
+
+
+def _split_values(text: str) -> Iterator[str]:
+    for segment in re.split(r"[][{},\n]|\\n", _COMMENT.sub("", text)):
+        value = _KEYS.sub("", segment)
+        yield value
+        yield value.partition("=")[2]

@@ -1,0 +1,47 @@
+"""Say why a kustomization could not be built, without the value of a Secret."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+
+from lab.core.texts import read_if_possible
+from lab.tools.common import redaction
+from lab.tools.common.programs import shorten_paths
+from lab.tools.kustomize.references import References
+
+_FILE_SUFFIXES = (".conf", ".crt", ".env", ".ini", ".json", ".key", ".pem", ".properties", ".txt", ".yaml", ".yml")
+
+
+def explain_error(error: str, references: References, *, has_downloads: bool) -> str:
+    """Return the missing file that Kustomize has stopped at, or else what can be shown of its error."""
+    if os.strerror(errno.ENOENT).lower() in error:
+        for folder, entry in references.missing:
+            if _is_path(entry) and entry in error:
+                return _describe_missing(folder, entry)
+    error = redaction.hide_passwords(error, references.remotes)
+    texts = {file: read_if_possible(file) for file in references.files}
+    if not has_downloads and not any(map(redaction.mentions_secret, texts.values())):
+        return redaction.redact(error)
+    addresses = [*references.remotes, *(str(chart.settings.get("repo")) for chart in references.charts)]
+    private = [
+        text for file, text in texts.items() if file not in references.resources or redaction.mentions_secret(text)
+    ]
+    for address in addresses:
+        private = [text.replace(address, "") for text in private]
+    paths = [*references.files, *map(redaction.hide_credentials, addresses)]
+    return redaction.redact(error, private, {name for path in paths for name in Path(path).parts})
+
+
+def _is_path(entry: str) -> bool:
+    """Return whether an entry is neither an inline patch nor the path of a field."""
+    return bool(entry) and not entry.startswith(("/", "{", "[")) and "\n" not in entry and ": " not in entry
+
+
+def _describe_missing(folder: str, entry: str) -> str:
+    """Return the path of an entry. ``KEY=FILE`` may be a misplaced ``KEY=VALUE``, and then only its key is shown."""
+    key, separator, name = entry.partition("=")
+    if separator and not name.endswith((f"/{key}", *_FILE_SUFFIXES)):
+        return shorten_paths(f"the file for the key {key} in {folder} does not exist")
+    return shorten_paths(f"{os.path.normpath(os.path.join(folder, name or key))}: no such file or directory")
