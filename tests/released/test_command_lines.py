@@ -185,6 +185,8 @@ RELEASE_0_13_0 = """\
 lab check examples --versions v1.35.12,v1.37.1
 lab check . --versions 1.36,1.37 --exclude vendor/ --json
 lab check shop --versions 1.36,1.37 -n shop -f production.yaml
+lab check deploy --versions 1.36,1.37 --json
+lab check - --versions 1.36,1.37
 lab try deploy --render --exclude vendor/
 """
 DOCUMENTED = (

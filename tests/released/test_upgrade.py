@@ -22,6 +22,7 @@ EARLIER = {
     "0.10.1": "feb6c72d",
     "0.11.2": "0bdb8045",
     "0.12.0": "7fe1bca8",
+    "0.13.0": "842d3e71",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
