@@ -26,6 +26,11 @@ def show_lines(lines: Iterable[Line]) -> None:
     output.print(text, soft_wrap=True, end="")
 
 
+def measure_height(lines: Iterable[Line]) -> int:
+    """Return about how many rows :func:`show_lines` prints to a pipe."""
+    return sum(len(_wrap(line, console.PIPED_COLUMNS)) + int(not line.depth) for line in lines)
+
+
 def _wrap(line: Line, width: int) -> list[str]:
     if line.depth == 1:
         return wrap(f"- {line.text}", width, hang=2)

@@ -41,8 +41,9 @@ def _list_grounds(verdict: Verdict) -> Iterator[str]:
     if coverage.one_sided:
         yield f"{coverage.one_sided} rendered for only some versions"
     others = [result for result in verdict.results if result.gap not in (None, Gap.EMPTY) and not result.part.is_object]
-    if nouns := count_nouns(result for result in others if result.part.noun in _RENDERED_NOUNS):
-        yield f"{nouns} not rendered"
+    if unrendered := [result for result in others if result.part.noun in _RENDERED_NOUNS]:
+        is_piped = all(result.part.file == "<stdin>" for result in unrendered)
+        yield f"{count_nouns(unrendered)} {'left to the pipe to render' if is_piped else 'not rendered'}"
     if nouns := count_nouns(result for result in others if result.part.noun not in _RENDERED_NOUNS):
         yield f"{nouns} not judged"
     if verdict.judged and not any(result.part.group_kind == ("", "Pod") for result in verdict.judged):
@@ -51,7 +52,10 @@ def _list_grounds(verdict: Verdict) -> Iterator[str]:
 
 def count_nouns(members: Iterable[Result]) -> str:
     """Return a phrase such as ``2 Helm charts and 1 file``."""
-    counts = [count(total, noun) for noun, total in Counter(result.part.noun for result in members).items()]
+    parts = [result.part for result in members]
+    # A file can have several errors.
+    distinct = {(part.noun, part.key if part.title else part.file): part.noun for part in parts}
+    counts = [count(total, noun) for noun, total in Counter(distinct.values()).items()]
     return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from lab.report.changes.layout import Line
 from lab.report.changes.wording import join_names
@@ -15,28 +15,41 @@ from lab.tools.check.verdict import Verdict
 from lab.tools.check.wording import WORDS
 
 MAX_NAMED = 3
+MAX_LISTED = 10
 
 
-def list_gaps(verdict: Verdict, program: str, gate: str) -> Iterator[Line]:
+def list_gaps(verdict: Verdict, program: str, gate: str, *, is_terse: bool = False) -> Iterator[Line]:
     """Yield every part that fails the ``gate``, with its cause. Count the others, unless they are few."""
     groups = verdict.group_gaps()
-    for fails, heading in ((True, f"Not judged, which fails {gate}"), (False, "Not judged")):
-        own = {gap: members for gap, members in groups.items() if verdict.is_failure(gap) is fails}
-        is_whole = fails or console.is_verbose()
-        is_few = sum(map(len, own.values())) <= 2 * MAX_NAMED
-        if own:
-            yield Line(
-                heading if is_whole or is_few else f"{heading} (--verbose lists all)", is_heading=True, is_worse=fails
-            )
-        for gap, members in own.items():
-            words = WORDS[gap]
-            advice = words.advise(program)
-            remedy = f" {advice[0].upper()}{advice[1:]}" if advice else ""
-            if is_whole or is_few:
-                yield Line(f"Because {words.reason}.{remedy}", 1)
-                yield from (Line(_describe(result), 2) for result in members)
-            else:
-                yield Line(f"Because {words.reason}: {_name_briefly(gap, members)}.{remedy}", 1)
+    failing = {gap: members for gap, members in groups.items() if verdict.is_failure(gap)}
+    others = {gap: members for gap, members in groups.items() if gap not in failing}
+    if failing:
+        yield Line(f"Not judged, which fails {gate}", is_heading=True, is_worse=True)
+        yield from _list_whole(failing, program)
+    if not others:
+        return
+    if console.is_verbose() or (sum(map(len, others.values())) <= MAX_LISTED and not is_terse):
+        yield Line("Not judged", is_heading=True)
+        yield from _list_whole(others, program)
+        return
+    yield Line("Not judged (--verbose lists all)", is_heading=True)
+    folded = [gap for gap in others if is_terse and not gap.fails() and gap is not Gap.NO_DEFINITION]
+    for gap, members in others.items():
+        if gap not in folded:
+            yield Line(f"{_name_briefly(gap, members)}: {_explain(gap, program)}", 1)
+    if folded:
+        yield Line(f"For other reasons: {count_nouns(member for gap in folded for member in others[gap])}.", 1)
+
+
+def _list_whole(groups: Mapping[Gap, Sequence[Result]], program: str) -> Iterator[Line]:
+    for gap, members in groups.items():
+        yield Line(f"Because {_explain(gap, program)}", 1)
+        yield from (Line(_describe(member), 2) for member in members)
+
+
+def _explain(gap: Gap, program: str) -> str:
+    advice = WORDS[gap].advise(program)
+    return f"{WORDS[gap].reason}. {advice[:1].upper()}{advice[1:]}".rstrip()
 
 
 def _describe(result: Result) -> str:

@@ -146,7 +146,7 @@ def _find_gap(part: Part, selected: str | None) -> Gap | None:
     if "$patch" in part.value and part.role is Role.MAYBE_PATCH:
         return Gap.PATCH
     if not _has_header(part.value):
-        if "name" not in get_mapping(part.value, "metadata"):
+        if get_mapping(part.value, "metadata").keys().isdisjoint(("name", "generateName")):
             return Gap.NO_OBJECT
         return Gap.NO_HEADER if part.role is Role.DEPLOYED else Gap.PATCH
     return None

@@ -14,7 +14,7 @@ from lab.report.changes.entries import Entry
 from lab.report.changes.layout import Layout, Line, lay_out, summarize
 from lab.report.changes.wording import join_names
 from lab.terminal import console
-from lab.terminal.outline import show_lines
+from lab.terminal.outline import measure_height, show_lines
 from lab.tools.check.answers import NOT_SERVED
 from lab.tools.check.closing import write_last_line
 from lab.tools.check.comparing import Comparison
@@ -24,7 +24,8 @@ from lab.tools.check.results import Result, list_new_causes
 from lab.tools.check.verdict import Verdict
 from lab.tools.common.exclusions import Exclusions
 
-MAX_STANDING = 3
+MAX_STANDING = 6
+MAX_LINES = 33
 ABOUT_REMOVALS = (
     "An API version that is gone must be corrected before the upgrade: "
     "afterwards, even `helm upgrade` with a corrected chart fails."
@@ -37,21 +38,29 @@ _ON_BOTH = {Effect.REJECTED: "Rejected by both versions", Effect.WARNED: "Warnin
 
 
 def show_verdict(verdict: Verdict, exclusions: Exclusions) -> None:
-    """Print the answer of `lab check`. Its last line is the verdict with its coverage."""
-    for comparison in verdict.comparisons:
-        console.show(f"\n{write_heading(comparison, verdict)}", "bold")
-        show_lines(lay_out_changes(comparison))
-    classes = _count_classes(verdict)
-    about_pods = f"Pods on {verdict.versions[-1].label}: {classes}. {ABOUT_NODES}" if classes else ""
-    show_limits(list_gaps(verdict, "lab check", "the check"), [*list_remarks(verdict, exclusions), about_pods])
+    """Print the answer of `lab check`. If that would be long, it has fewer examples of what does not fail."""
+    lines = list(_lay_out_answer(verdict, exclusions, is_terse=False))
+    if measure_height(lines) > MAX_LINES:
+        lines = list(_lay_out_answer(verdict, exclusions, is_terse=True))
+    show_lines(lines)
     console.show_line(f"\n{printable(write_last_line(verdict))}", "bold red" if verdict.exit_code else "bold green")
 
 
-def show_limits(gaps: Iterable[Line], remarks: Iterable[str]) -> None:
-    """Print what was not judged, and a paragraph of remarks."""
-    show_lines(line._replace(text=printable(line.text)) for line in gaps)
-    if text := " ".join(filter(None, remarks)):
-        console.show(f"\n{printable(text)}")
+def _lay_out_answer(verdict: Verdict, exclusions: Exclusions, *, is_terse: bool) -> Iterator[Line]:
+    for comparison in verdict.comparisons:
+        yield Line(write_heading(comparison, verdict), is_heading=True)
+        yield from lay_out_changes(comparison, is_terse=is_terse)
+    remarks = list(list_remarks(verdict, exclusions))
+    if classes := _count_classes(verdict):
+        remarks.append(f"Pods on {verdict.versions[-1].label}: {classes}. {ABOUT_NODES}")
+    yield from lay_out_limits(list_gaps(verdict, "lab check", "the check", is_terse=is_terse), remarks)
+
+
+def lay_out_limits(gaps: Iterable[Line], remarks: Iterable[str]) -> Iterator[Line]:
+    """Yield what was not judged, and a paragraph of remarks."""
+    yield from (line._replace(text=printable(line.text)) for line in gaps)
+    if text := " ".join(remarks):
+        yield Line(printable(text))
 
 
 def _count_classes(verdict: Verdict) -> str:
@@ -89,7 +98,7 @@ def _count_members(entries: Iterable[Entry], effect: Effect) -> int:
     return len({member for entry in entries if entry.effect is effect for member in entry.members})
 
 
-def lay_out_changes(comparison: Comparison, *, names_all: bool = False) -> list[Line]:
+def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse: bool = False) -> list[Line]:
     """Return the list: all that fails the check, and an example for each other entry."""
     is_brief = not console.is_verbose()
     headings = {} if comparison.before else _ALONE
@@ -102,15 +111,15 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False) -> list[
     for effect, heading in _ON_BOTH.items():
         if entries := [entry for entry in comparison.standing if entry.effect is effect]:
             lines.append(Line(heading, is_heading=True, is_worse=entries[0].is_worse))
-            lines += _list_standing(entries)
+            lines += _list_standing(entries, 1 if is_terse else MAX_STANDING)
     return lines
 
 
-def _list_standing(entries: Sequence[Entry]) -> Iterator[Line]:
+def _list_standing(entries: Sequence[Entry], most: int) -> Iterator[Line]:
     """Yield the most frequent reasons, and every warning that names a release, because it may announce a removal."""
     dated = [entry for entry in entries if entry.effect is Effect.WARNED and _RELEASE.search(entry.first.words)]
     others = sorted((entry for entry in entries if entry not in dated), key=lambda entry: -len(entry.members))
-    room = len(others) if len(entries) <= MAX_STANDING else int(not dated)
+    room = max(0, most - len(dated))
     for entry in [*dated, *others[:room]]:
         example = min(entry.changes, key=lambda change: len(change.words + change.owner.cite()))
         keys, _ = example.find_sent()

@@ -134,7 +134,7 @@ class Part:
     template: KeyPath = ()
     """For a pod, the path to its template in that workload."""
     original: str = ""
-    """The key of the same object in an earlier rendering of its chart, with other values."""
+    """The key of the same object in a rendering with other values or, for one as written, in a build."""
 
     @property
     def value(self) -> Object:

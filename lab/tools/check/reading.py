@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.core.texts import UnreadableText, format_file_name, read_if_possible, read_text
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, find_files, identify_file, is_special_file, read
 from lab.tools.check import builds, charts
 from lab.tools.check.objects import Origin, has_object, is_meant_as_manifest, list_parts, mentions_object
@@ -86,7 +86,10 @@ def read_input(selection: Selection, find_kubectl: Callable[[], str]) -> Input:
         unrendered = [*_list_unbuilt(folders, kustomizations), *found_charts.list_unrendered()]
     reader = _FileReader(selection, kustomizations, built, folders, found_charts)
     parts = [part for listed in files for part in reader.read(listed)]
-    parts += [*built.list_parts(selection.namespace), *unrendered, *found_charts.gaps, *_list_unentered(listing)]
+    outputs = list(built.list_parts(selection.namespace))
+    copies = {(part.file, part.line): part.key for part in outputs if part.line}
+    parts = [replace(part, original=copies.get((part.file, part.line or 0), "")) for part in parts]
+    parts += [*outputs, *unrendered, *found_charts.gaps, *_list_unentered(listing)]
     parts += [describe_gap(Gap.UNREADABLE, "folder", entry.file, entry.text) for entry in listing.problems]
     return Input(
         selection=selection,
@@ -168,7 +171,8 @@ class _FileReader:
         key = identify_file(path)
         built = self._built
         if key in built.data:
-            return [part for part in self._read_file(listed, file) if part.is_object]
+            parts = [part for part in self._read_file(listed, file) if has_object(read_if_possible(path))]
+            return [part if part.is_object else replace(part, gap=Gap.NO_OBJECT) for part in parts]
         if key in built.used and key not in built.shared:
             return []
         is_owned = path != "-" and self._kustomizations.find_owner(path)

@@ -34,6 +34,7 @@ from lab.tools.helm.schemas import may_fetch_schema
 _EMPTY_CHART = "apiVersion: v2\nname: empty\nversion: 1.0.0\n"
 _PLACEHOLDER = "release-name"
 _MAX_RELEASE_NAME = 53
+_PREFIX = re.compile(r"name: *\"?\{\{[- $]*\.Release\.Name[ -]*\}\}-")
 _SHARED_NAME = re.compile(r"contains \S+ \S*[Rr]elease\.?Name")
 """The rule of `helm create`: the name of the release stands alone if it contains that of the chart."""
 
@@ -120,10 +121,14 @@ def _format_values(variant: Variant) -> list[str]:
 
 
 def name_release(chart: Chart) -> str:
-    """Return the name of the chart, or its start. Helm's placeholder can make the name of an object too long."""
-    is_shared = any(_SHARED_NAME.search(text) for part, _ in chart.walk() for text in part.templates.values())
-    length = _MAX_RELEASE_NAME if is_shared else len(_PLACEHOLDER)
-    return re.sub("[^a-z0-9]+", "-", chart.name.lower())[:length].lstrip("-0123456789").rstrip("-") or "release"
+    """Return the name of the chart, or its first word if that gives shorter names. Helm's placeholder is long."""
+    name = re.sub("[^a-z0-9]+", "-", chart.name.lower()).lstrip("-0123456789")
+    text = "".join(text for part, _ in chart.walk() for text in part.templates.values())
+    has_subcharts = any(entry.chart.list_manifests() for entry in chart.dependencies)
+    stands_alone = _SHARED_NAME.search(text) and not (has_subcharts or _PREFIX.search(text))
+    if len(name) > (_MAX_RELEASE_NAME if stands_alone else len(_PLACEHOLDER)):
+        name = name.partition("-")[0][: len(_PLACEHOLDER)]
+    return name.rstrip("-") or "release"
 
 
 def _format_command(chart: ChartInput, path: str, kubeconfig: Path, namespace: str | None) -> list[str]:

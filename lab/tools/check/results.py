@@ -145,7 +145,7 @@ def _join(causes: Iterable[Cause]) -> str:
 
 
 def _is_repetition(parts: Mapping[Cell, Part], results: Mapping[str, Result]) -> bool:
-    """Return whether other values of its chart give the same object and the same answers, on every version."""
+    """Return whether a part has the answers of its original, on every version."""
     originals = {part.original for part in parts.values()}
     *_, part = parts.values()
     if len(originals) > 1 or part.original not in results:

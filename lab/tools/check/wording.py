@@ -21,7 +21,7 @@ class Words(NamedTuple):
 
 _PIPE = "| {program} -"
 RENDERERS = {
-    "fluxcd.io": f"flux-local build all . --enable-helm {_PIPE}",
+    "fluxcd.io": f"flux-local build all --enable-helm --no-skip-secrets --no-skip-crds . {_PIPE}",
     "argoproj.io": f"argocd app list -o name | xargs -n1 argocd app manifests {_PIPE}",
     "cattle.io": f"helm get manifest RELEASE {_PIPE}",
 }
@@ -72,7 +72,7 @@ WORDS = {
         "it does not render with these values alone", remedy="pass all values files to `lab check` with -f."
     ),
     Gap.VALUES_UNUSED: Words("it lies beside no chart", remedy="name the chart: lab check CHART -f FILE"),
-    Gap.RELEASE: Words("a controller renders its chart"),
+    Gap.RELEASE: Words("the lab does not render a controller's release"),
     Gap.GIT_SOURCE: Words("Argo CD or Flux deploys it from elsewhere, or with its own settings"),
     Gap.NO_OBJECT: Words("it is no manifest that kubectl could read", ("is a fragment", "are fragments")),
     Gap.OTHER_FORMAT: Words("it is no YAML or JSON file", remedy=f"pass the generated manifests: COMMAND {_PIPE}"),

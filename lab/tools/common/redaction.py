@@ -4,25 +4,31 @@ No wording is recognized. A word is left out if the input has it as a value, if 
 or if it does not look like language, as an encoded value does not. The names of files stay. With ``password: s3cret``
 in the input::
 
-    at '/password': 's3cret' does not match pattern    ->    at '/password': … does not match pattern
+    at '/password': 's3cret' does not match pattern    ->    at '/password': … does not match pattern (values hidden)
 """
 
 from __future__ import annotations
 
+import base64
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import groupby, pairwise
 
 HIDDEN = "…"
+_NOTE = " (values hidden)"
 _MAX_LENGTH = 400
 _CREDENTIALS = re.compile(r"(?<=://)\S*@")
 _PARAMETER = re.compile(r"([?&](?!ref=|version=)[\w-]+=)[^\s&\"']+")
 _PASSWORD = re.compile(r"://[^\s:/]*:(\S+)@")
 _STRUCTURE = re.compile(r"(?:\{(?!\})|(?<![.\w])\[(?!\])|map\[).*[\]}]")
 _WORD = re.compile(r"[^\W_]+(?:\.[^\W_]+)*")
-_LANGUAGE = re.compile(r"[A-Z]{0,5}[a-z]*(?:[A-Z][a-z]{2,})*|[a-z]{0,5}\d{1,5}(?:[a-z]{1,5}\d?)?")
-_KEYS = re.compile(r"""^(?:[\s-]*(?:[\w./-]+:(?=\s|$)|"[^"]*":))+""")
+_LANGUAGE = re.compile(r"[A-Z]{0,5}[a-z]*(?:[A-Z][a-z]{2,})*|\d{1,5}s?|v\d+(?:(?:alpha|beta)\d)?")
+_KEYS = re.compile(r"""^(?:[\s-]*(?:[\w./-]+:(?=\s|$)|"[^"]*":|[&!]\S+(?=\s+\S)))+""")
+_TERMS = frozenset({"b64dec", "b64enc", "float64", "int32", "int64", "k8s", "noNs", "utf8", "x509"})
+_FIELD = re.compile(r"<\$?\w*\.[\w.]+>:?")
+"""How an error of a Go template names a field, such as ``<.Values.s3.key>``."""
 _COMMENT = re.compile(r"(?:^|\s)#+(?:\s.*)?$", re.MULTILINE)
 _PLACE = re.compile(r"""[("'`]*(?P<path>[^"'`=]*[/.][^"'`=]*?)/?(?::\d+)*[)"'`:,;]*""")
 
@@ -46,8 +52,9 @@ def redact(error: str, texts: Iterable[str] | None = None, names: Collection[str
     if texts is not None:
         tokens = _STRUCTURE.sub(f" {HIDDEN} ", error).split()
         private = _Values(texts).find(tokens)
+        note = _NOTE if HIDDEN in tokens or not all(_is_place(tokens[index], names) for index in private) else ""
         shown = [HIDDEN if index in private and not _is_place(own, names) else own for index, own in enumerate(tokens)]
-        error = " ".join(token for token, _ in groupby(shown))
+        error = " ".join(token for token, _ in groupby(shown)) + note
     if len(error) <= _MAX_LENGTH:
         return error
     # Both tools put the place first and the cause last.
@@ -66,7 +73,10 @@ def hide_passwords(error: str, addresses: Iterable[str]) -> str:
 
 def _is_place(token: str, names: Collection[str]) -> bool:
     match = _PLACE.fullmatch(token)
-    return match is not None and posixpath.basename(match["path"]) in names
+    if match is None:
+        return False
+    is_template = "/templates/" in token or _FIELD.fullmatch(token) is not None
+    return is_template or posixpath.basename(match["path"]) in names
 
 
 class _Values:
@@ -83,7 +93,8 @@ class _Values:
             words = _WORD.findall(value.casefold())
             self._words.update(words)
             self._pairs.update(pairwise(words))
-            if len(words) == 1:
+            # Around a character of another encoding, the pairs of the error are not those of the text.
+            if len(words) == 1 or "\ufffd" in value:
                 self._whole.update(words)
 
     def find(self, tokens: Sequence[str]) -> set[int]:
@@ -100,7 +111,7 @@ class _Values:
 
     def _is_private(self, word: str, token: str) -> bool:
         """A parser can quote only the start of a value."""
-        if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, word.split("."))):
+        if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, set(word.split(".")) - _TERMS)):
             return True
         is_quoted = re.search(rf"""(?<!\w)["'`]{re.escape(word)}""", token) is not None
         return is_quoted and any(own.startswith(word.casefold()) for own in self._words)
@@ -111,3 +122,5 @@ def _split_values(text: str) -> Iterator[str]:
         value = _KEYS.sub("", segment)
         yield value
         yield value.partition("=")[2]
+        with suppress(ValueError):
+            yield base64.b64decode(value.strip(" \"'"), validate=True).decode()

@@ -4,20 +4,38 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 from pathlib import Path
 
 from lab.core.texts import read_if_possible
 from lab.tools.common import redaction
 from lab.tools.common.programs import shorten_paths
+from lab.tools.kustomize.kustomizations import find_file_name
 from lab.tools.kustomize.references import References
 
-_FILE_SUFFIXES = (".conf", ".crt", ".env", ".ini", ".json", ".key", ".pem", ".properties", ".txt", ".yaml", ".yml")
+_OBJECT_ID = re.compile(r"\b[A-Z]\w+\.v\d\w*\.[][\w.-]+/[][\w.-]+")
+"""Such as ``Deployment.v1.apps/web.[noNs]``."""
+_FILE_SUFFIXES = (
+    ".conf",
+    ".crt",
+    ".env",
+    ".ini",
+    ".json",
+    ".key",
+    ".pem",
+    ".properties",
+    ".toml",
+    ".txt",
+    ".xml",
+    ".yaml",
+    ".yml",
+)
 
 
 def explain_error(error: str, references: References, *, has_downloads: bool) -> str:
     """Return the missing file that Kustomize has stopped at, or else what can be shown of its error."""
     if os.strerror(errno.ENOENT).lower() in error:
-        for folder, entry in references.missing:
+        for folder, entry in sorted(references.missing, key=lambda pair: pair[1].startswith("/")):
             if _is_path(entry) and entry in error:
                 return _describe_missing(folder, entry)
     error = redaction.hide_passwords(error, references.remotes)
@@ -30,18 +48,23 @@ def explain_error(error: str, references: References, *, has_downloads: bool) ->
     ]
     for address in addresses:
         private = [text.replace(address, "") for text in private]
-    paths = [*references.files, *map(redaction.hide_credentials, addresses)]
+    paths = [*references.files, *map(redaction.hide_credentials, addresses), *_OBJECT_ID.findall(error)]
     return redaction.redact(error, private, {name for path in paths for name in Path(path).parts})
 
 
 def _is_path(entry: str) -> bool:
-    """Return whether an entry is neither an inline patch nor the path of a field."""
-    return bool(entry) and not entry.startswith(("/", "{", "[")) and "\n" not in entry and ": " not in entry
+    """Return whether an entry is no inline patch."""
+    return bool(entry) and not entry.startswith(("{", "[")) and "\n" not in entry and ": " not in entry
 
 
 def _describe_missing(folder: str, entry: str) -> str:
     """Return the path of an entry. ``KEY=FILE`` may be a misplaced ``KEY=VALUE``, and then only its key is shown."""
     key, separator, name = entry.partition("=")
-    if separator and not name.endswith((f"/{key}", *_FILE_SUFFIXES)):
+    file = os.path.join(folder, find_file_name(folder) or "")
+    if (
+        separator
+        and redaction.mentions_secret(read_if_possible(file))
+        and not name.endswith((f"/{key}", *_FILE_SUFFIXES))
+    ):
         return shorten_paths(f"the file for the key {key} in {folder} does not exist")
     return shorten_paths(f"{os.path.normpath(os.path.join(folder, name or key))}: no such file or directory")

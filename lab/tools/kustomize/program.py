@@ -197,4 +197,6 @@ def _read_origin(scalar: str) -> str:
     origin = yaml.load(str(yaml.load(scalar, yaml.CSafeLoader)), yaml.CSafeLoader)
     if not isinstance(origin, dict) or "repo" in origin:
         return ""
-    return str(origin.get("path") or origin.get("configuredIn"))
+    # A patch that replaces all annotations becomes the origin.
+    is_generated = str(origin.get("configuredBy", {}).get("kind")).endswith("Generator")
+    return str(origin.get("configuredIn" if is_generated else "path", ""))

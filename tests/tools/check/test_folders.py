@@ -123,6 +123,10 @@ CASES = {
     "an unrendered template": Case({"a.yaml": VALID, "b.yaml.j2": SETTINGS}, 1, "the file is a template"),
     "an impossible namespace": Case({"a.yaml": VALID}, 2, "cannot be a namespace", f". -n shop,web {BOTH}"),
     "a rejection in a patch": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "office in dev/ (base/a.yaml:9, value in dev/open.yaml:9)"),
+    "a resource in a subdirectory": Case({"kustomization.yaml": "resources: [a/a.yaml]", "a/a.yaml": POLICY}, 1, f"{NEWLY_REJECTED}; 1 of 1"),
+    "a patch that replaces the annotations": Case(
+        {"a.yaml": POLICY, "kustomization.yaml": "resources: [a.yaml]\npatches: [{target: {name: office}, patch: '- {op: add, path: /metadata/annotations, value: {a: b}}'}]"}, 1, "office (a.yaml:9)"
+    ),
     "an excluded base": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "1 of 1 object", f". --exclude /base {BOTH}"),
     "an excluded resource": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS}, 0, "Passed: 1 of 1", f". --exclude a.yaml {BOTH}"),
     "the resource of an unused component": Case({"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED),
@@ -182,6 +186,7 @@ ADDITIONS = [
     {"dev/kustomization.yaml": "namespace: dev\nresources: [../app]"},
     {"fix/kustomization.yaml": "resources: [../app]\npatches: [{path: a.yaml}]", "fix/a.yaml": VALID},
     {"one/kustomization.yaml": "resources: [../app/a.yaml]\npatches: [{path: a.yaml}]", "one/a.yaml": VALID},
+    {"kustomization.yaml": "resources: [app/a.yaml]\npatches: [{path: a.yaml}]", "a.yaml": VALID},
     {"far/kustomization.yaml": "resources: [../app, https://git.example/base]"},
     {"map/kustomization.yaml": "configMapGenerator: [{name: a, files: [../app/a.yaml]}]"},
     {"app/kustomization.yaml": "resources: []"},

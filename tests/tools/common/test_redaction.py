@@ -15,7 +15,9 @@ PASSWORDS = st.builds(str.join, st.sampled_from(" -_/+=:,!@#."), st.lists(WORDS,
 
 @given(
     PASSWORDS,
-    st.sampled_from(["password: %s", "a: {password: '%s'}", "PASSWORD=%s", '{"a":"%s"}', "\ta: |\n  %s\n<<<<"]),
+    st.sampled_from(
+        ["password: %s", "password: &pw %s", "a: {password: '%s'}", "PASSWORD=%s", '{"a":"%s"}', "\ta: |\n  %s\n<<<<"]
+    ),
     st.sampled_from(["bad value %s here", "bad value '%s'", "bad value `%.7s...`", "bad value map[a:%s]"]),
 )
 def test_no_wording_shows_a_value(password, text, wording):
@@ -26,7 +28,7 @@ def test_no_wording_shows_a_value(password, text, wording):
 
 @pytest.mark.parametrize("quoted", [base64.b64encode(b"open sesame").decode(), json.dumps({"data": {"a": "other"}})])
 def test_what_the_input_does_not_have_in_that_form_is_left_out(quoted):
-    assert redact(f"cannot use {quoted}", []) == "cannot use …"
+    assert redact(f"cannot use {quoted}", []) == "cannot use … (values hidden)"
 
 
 def test_the_place_and_the_cause_stay():
@@ -38,3 +40,7 @@ def test_a_url_loses_its_password_and_its_token():
     address = "https://ci:open/sesame@git.example/a?token=abc&ref=v1"
     error = f'parse "{address}": invalid port ":open"'
     assert hide_passwords(error, [address]) == 'parse "https://git.example/a?token=…&ref=v1": invalid port ":…"'
+
+
+def test_a_value_that_a_template_has_decoded_is_left_out():
+    assert "sesame" not in redact("sesame is too short", [f"password: {base64.b64encode(b'sesame').decode()}"])

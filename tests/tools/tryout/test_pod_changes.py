@@ -16,10 +16,11 @@ from lab.results.store import Store
 from lab.rules.cgroups import WEIGHT
 from lab.rules.expected import PodTree
 from lab.stages import kernel
+from lab.tools.check.comparing import Comparison
 from lab.tools.check.verdict import Verdict
+from lab.tools.common.exclusions import Exclusions
 from lab.tools.tryout import pod_changes, renderings, strict
-from lab.tools.tryout.output import cgroups
-from lab.tools.tryout.output import pod_changes as output
+from lab.tools.tryout.output import cgroups, opening
 from lab.tools.tryout.output.measured import MeasuredPod, Result
 from lab.tools.tryout.output.table import Line
 from lab.tools.tryout.pod_changes import Measured, compare_versions
@@ -60,11 +61,13 @@ def compare(*runs):
 def test_a_higher_class_is_listed_and_passes(capsys):
     pods = ("range-pod-empty", "range-pod-absent")
     changes, failures = compare(measure("v1.37.1", *pods), measure("v1.36.5", *pods))
-    output.show(changes)
+    cells = [changes[0].before, changes[0].now]
+    servers = Comparison(before=cells[0], now=cells[1], entries=())
+    opening.show(Verdict(versions=cells, unanswered=(), results=(), comparisons=[servers]), changes, Exclusions())
 
     text = " ".join(capsys.readouterr().out.split())
     assert text.startswith(
-        "On the nodes of v1.36.5 and v1.37.1, 1 pod gets another class; 1 pod has the same class and cgroup settings. "
+        "From v1.36.5 to v1.37.1, 1 pod gets another class, of 0 objects compared. On the nodes, 1 pod has the same class and cgroup settings. "
         "Another QoS class - BestEffort becomes Burstable Pod range-pod-empty ("
     )
     assert "oom_score_adj: 1000 → 993" in text

@@ -49,7 +49,9 @@ def show(verdict: Verdict, pods: Sequence[PodChanges], exclusions: Exclusions, u
         result = summarize(changes.entries) or _count_same(changes)
         heading = f"On the nodes of {changes.before.label} and {changes.now.label}, {result}."
         _show_list(heading, Comparison(before=changes.before, now=changes.now, entries=changes.entries), changes)
-    output.show_limits(list_gaps(verdict, "lab try", "--strict"), output.list_remarks(verdict, exclusions))
+    show_lines(
+        output.lay_out_limits(list_gaps(verdict, "lab try", "--strict"), output.list_remarks(verdict, exclusions))
+    )
     if pipes := name_renderers(verdict, "lab try"):
         console.show_line(pipes)
 
