@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -41,6 +42,7 @@ class ApiServer:
         self._start(
             "apiserver", binaries["kube-apiserver"], [*flags, *format_gate_flags(gates, "apiserver", cell.minor)]
         )
+        threading.Thread(target=self._stop_with_etcd, daemon=True).start()
         self._api = Api(url, self._folder)
         argv = (str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache")
         self.kubectl = Kubectl(host=LocalHost(), argv=argv, kubeconfig=str(folder / folders.KUBECONFIG), api=self._api)
@@ -54,7 +56,14 @@ class ApiServer:
     def _start(self, name: str, binary: Path, flags: Sequence[str]) -> None:
         log = self._folder / f"{name}.log"
         argv = [str(binary), *flags]
-        self._processes[name] = processes.start(argv, folder=self._node_folder, log=log, env=CONTROL_PLANE_ENVIRONMENT)
+        self._processes[name] = processes.start(
+            argv, folder=self._node_folder, log=log, env=CONTROL_PLANE_ENVIRONMENT, outlives=False
+        )
+
+    def _stop_with_etcd(self) -> None:
+        """Kill the API server once etcd has exited. It would let every request wait for its time limit."""
+        self._processes["etcd"].wait()
+        self._processes["apiserver"].kill()
 
     def wait_ready(self) -> None:
         """Wait until it serves requests. Raise NodeFault with the cause if one of its processes exits."""
@@ -79,7 +88,7 @@ class ApiServer:
 
 @contextmanager
 def start(cache: Path, releases: Releases, cell: Cell) -> Iterator[ApiServer]:
-    """Provide a starting API server for the block. After a kill, `lab gc` deletes it like a local node."""
+    """Provide a starting API server for the block. After a kill, `lab gc` deletes its files."""
     with folders.create_locked(cache / LocalProvider.subfolder, folders.generate_id(cell.version)) as folder:
         try:
             yield ApiServer(folder, releases, cell)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
+import functools
 import os
 import signal
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from lab.core.model import CleanupError, WaitTimeout
@@ -17,6 +19,7 @@ MARK = "LAB_NODE_FOLDER"
 KILLED_S = 30.0
 HIDDEN_PREFIXES = ("KUBE", "ETCD_")
 """Variables meant for the user's own clusters. etcd, for example, exits if one of them repeats a flag."""
+_PR_SET_PDEATHSIG = 1
 STAT_STATE = 0
 STAT_CPU_TICKS = slice(11, 15)
 """Positions in the result of :func:`_read_stat`."""
@@ -26,9 +29,18 @@ _children: dict[Path, list[subprocess.Popen[bytes]]] = {}
 
 
 def start(
-    argv: Sequence[str], *, folder: Path, log: Path, env: Mapping[str, str] | None = None, pass_fds: Sequence[int] = ()
+    argv: Sequence[str],
+    *,
+    folder: Path,
+    log: Path,
+    env: Mapping[str, str] | None = None,
+    pass_fds: Sequence[int] = (),
+    outlives: bool = True,
 ) -> subprocess.Popen[bytes]:
-    """Start a process of the node at ``folder`` in a new session, and append its output to ``log``."""
+    """Start a process of the node at ``folder`` in a new session, and append its output to ``log``.
+
+    Unless it ``outlives`` this thread, the kernel kills it when the thread ends, even by SIGKILL.
+    """
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(HIDDEN_PREFIXES)}
     with log.open("ab") as output:
         child = subprocess.Popen(
@@ -39,10 +51,16 @@ def start(
             start_new_session=True,
             cwd=folder,
             pass_fds=pass_fds,
+            preexec_fn=None if outlives else _bind_to_parent(),
             env={**inherited, **(env or {}), MARK: str(folder.resolve())},
         )
     _children.setdefault(folder, []).append(child)
     return child
+
+
+def _bind_to_parent() -> Callable[[], object]:
+    """Return the call that gives a child its parent-death signal. The setpriv of Alpine cannot do that."""
+    return functools.partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
 
 
 def kill_all(folder: Path) -> None:
