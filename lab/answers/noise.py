@@ -75,8 +75,15 @@ def remove_object_noise(obj: JSON) -> JSON:
         text = text.replace(uid, "ID")
     if metadata.get("generateName") and metadata.get("name"):
         text = text.replace(metadata["name"], f"{metadata['generateName']}ID")
-    kept: JSON = json.loads(text)
+    kept: JSON = json.loads(text, object_hook=_remove_empty_timestamp)
     return kept | {key: remove_noise(kept[key]) for key in ("metadata", "status") if key in kept}
+
+
+def _remove_empty_timestamp(mapping: JSON) -> JSON:
+    """Return a mapping without the ``creationTimestamp: null`` that every template has before 1.34."""
+    if mapping.get("creationTimestamp") is None:
+        mapping.pop("creationTimestamp", None)
+    return mapping
 
 
 def remove_node_noise(node: JSON) -> JSON:

@@ -11,6 +11,8 @@ from lab.nodes.host import Deadline, wait_until
 from lab.tools.check.threads import map_in_threads
 
 SERVED_S = 120.0
+_OPTIONAL_GROUPS = ("internal.apiserver.k8s.io", "lifecycle.k8s.io", "resource.k8s.io", "storagemigration.k8s.io")
+"""In some releases, all versions of these groups are off by default, and a server then does not list them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,7 +64,7 @@ class Discovery:
 
     def is_built_in(self, group: str) -> bool:
         """Return whether a group is one of Kubernetes. The group of a CustomResourceDefinition must have a dot."""
-        return "." not in group or group in self._groups
+        return "." not in group or group in self._groups or group in _OPTIONAL_GROUPS
 
     def list_versions(self, group: str, kind: str) -> list[str]:
         """Return the API versions that serve a kind of Kubernetes: in its group, or else where it has moved."""

@@ -134,6 +134,8 @@ def _refuse(entry: Submission, outcome: Outcome, served: Sequence[str] = ()) -> 
     text = f'no matches for kind "{entry.obj["kind"]}" in version "{entry.obj["apiVersion"]}"'
     if served:
         text += f": this API version is not served; use {' or '.join(dict.fromkeys(served))}"
+    elif outcome is Outcome.NOT_VALIDATED and not entry.definitions:
+        text += ": no API that is on by default has this kind"
     return Answer(outcome=outcome, causes=(Cause(field="apiVersion", type=NOT_SERVED, text=text),))
 
 

@@ -86,6 +86,7 @@ CASES = {
     "an undecodable object": Case({"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS}, 1, "1 was never validated"),
     "a group without a dot": Case({"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'),
     "a beta API that is off": Case({"a.yaml": write_object("DeviceClass", "card", "resource.k8s.io/v1beta1"), "b.yaml": SETTINGS}, 1, "no matches for kind"),
+    "a group that is off": Case({"a.yaml": write_object("StorageVersion", "a", "internal.apiserver.k8s.io/v1alpha1"), "b.yaml": SETTINGS}, 1, "no API that is on by default"),
     "a number that is not finite": Case({"a.yaml": f"{SETTINGS}data: {{last: .inf}}", "b.yaml": VALID}, 1, "ConfigMap settings (a.yaml:1): kubectl cannot send"),
     "the settings of other tools": Case({"a.yaml": VALID, "skaffold.yaml": write_object("Config", "a", "skaffold/v4beta1"), "kind.yaml": "apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster"}, 0, "Passed"),
     "many CPUs": Case({"a.yaml": write_deployment(container="resources: {requests: {cpu: 64}}")}, 0, "Pods on v1.37.1: 1 Burstable."),

@@ -139,6 +139,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((ACCEPTED, REJECTED, REJECTED), "Failed: 1 object newly rejected", 1),
         ((reject(about("a[0].b.c")), reject(about("a[0].b[1].c"))), "1 rejected by both versions", 0),
         ((reject(about("a[0].b")), reject(about("a[1].b"))), "Failed: 1 object newly rejected", 1),
+        ((accept(metadata={"creationTimestamp": None}), accept(metadata={})), "of 1 compared. Passed", 0),
         ((ACCEPTED, UNSERVED), "must be corrected before the upgrade", 1),
         ((ACCEPTED, accept("old", size=3)), "New warnings - old Gauge a (a.yaml:1)", 0),
         ((accept("old"), accept("old")), "differs, of 1 compared. Warnings of both versions - old, in Gauge a", 0),
