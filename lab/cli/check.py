@@ -4,19 +4,29 @@ from __future__ import annotations
 
 import platform
 import sys
+from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from lab.cli.setup import get_cache_folder, set_verbose
-from lab.core.model import UsageError
+from lab.core.model import Cell, UsageError
 from lab.terminal import console
 from lab.tools.common.accounting import warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.helm.values_files import open_values
 from lab.tools.inputs.listing import Listing
+
+if TYPE_CHECKING:
+    from lab.kubernetes.releases import Releases
+
+CONTAINER_COMMAND = """\
+docker run --rm -v "$PWD:/src:ro" -v node-lab:/root/.cache -w /src \\
+  python:3.12-alpine sh -c "apk add -q git helm uv &&
+  uvx --from git+$NODE_LAB_REPO lab check . --versions 1.36,1.37"
+"""
 
 AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Let parts that were not judged pass.")]
 DownloadOption = Annotated[bool, typer.Option("--download", help="Fetch dependencies and remote bases.")]
@@ -62,7 +72,7 @@ def check(
     set_verbose(verbose or console.is_verbose())
     _require_system()
     from lab.kubernetes.releases import KNOWN, Releases
-    from lab.runner.cells import make_cells, require_all_items
+    from lab.runner.cells import require_all_items
     from lab.tools.check import output, steps
     from lab.tools.check.document import build_document
     from lab.tools.check.reading import Selection, require_namespace, require_paths
@@ -77,7 +87,7 @@ def check(
     if "-" in paths and "-" in (values or ()):
         raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     releases = Releases(cache=get_cache_folder(), artifacts=artifacts, progress=console.say)
-    cells = make_cells(releases, "upstream", versions, gate or (), ())
+    cells = _choose_cells(releases, versions, gate or ())
     exclusions = Exclusions(exclude or (), paths)
     downloader = Downloader(get_cache_folder()) if download else None
     servers = Servers(releases=releases, cache=get_cache_folder(), log=console.say)
@@ -94,9 +104,25 @@ def check(
     return verdict.exit_code
 
 
+def _choose_cells(releases: Releases, versions: str, gates: Sequence[str]) -> tuple[Cell, ...]:
+    from lab.kubernetes.server_versions import FIRST_RELIABLE_MINOR, choose_release
+    from lab.runner.cells import make_cells
+
+    texts = versions.replace(",", " ").split()
+    chosen = [choose_release(text, releases, console.note) for text in texts]
+    cells = make_cells(releases, "upstream", ",".join(chosen), gates, ())
+    if old := [cell.version for cell in cells if cell.minor < FIRST_RELIABLE_MINOR]:
+        console.warn(
+            f"the answers of {', '.join(old)} can be wrong: before 1.{FIRST_RELIABLE_MINOR}, an unknown field passes, "
+            "so a later version seems to reject it newly; up to 1.20, pods are rejected for a missing token"
+        )
+    return cells
+
+
 def _require_system() -> None:
-    if (sys.platform, platform.machine()) != ("linux", "x86_64"):
+    if sys.platform != "linux" or platform.machine() not in ("x86_64", "aarch64"):
         raise UsageError(
-            f"`lab check` runs etcd and kube-apiserver, which the lab has only for Linux on x86-64, and this is "
-            f"{platform.system()} on {platform.machine()}: run it in CI, or use `lab try --host USER@ADDRESS`"
+            "`lab check` runs etcd and kube-apiserver, which the lab has only for Linux on x86-64 and arm64, and this "
+            f"is {platform.system()} on {platform.machine()}. Set NODE_LAB_REPO to the HTTPS clone URL of the lab, "
+            f"and check the current folder in a container:\n{CONTAINER_COMMAND.rstrip()}"
         )

@@ -9,20 +9,23 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab.core.model import Cell, CommandError, NodeFault
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault
 from lab.core.signals import uninterrupted
 from lab.kubernetes.api import Api
 from lab.kubernetes.component_log import explain_exit
 from lab.kubernetes.gates import format_gate_flags, select_known_gates
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.pki import Pki
-from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
+from lab.kubernetes.releases import ETCD, KNOWN, Releases
 from lab.kubernetes.upstream import START_S, make_gate_lister
 from lab.kubernetes.upstream_config import CONTROL_PLANE_ENVIRONMENT, format_apiserver_flags, format_etcd_flags
 from lab.nodes import folders
 from lab.nodes.host import Deadline, LocalHost, find_free_ports, wait_until
 from lab.nodes.local import processes
 from lab.nodes.local.provider import LocalProvider
+
+GATE_PROGRAMS = dict.fromkeys(GATED_COMPONENTS, "kube-apiserver")
+"""The API server also lists the feature gates of the other components."""
 
 
 class ApiServer:
@@ -32,11 +35,11 @@ class ApiServer:
         self._node_folder = folder
         self._folder = folder / folders.KUBECONFIG.parent
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        binaries = releases.get(KUBERNETES, cell.version)
+        binaries = releases.get_api_server(cell.version)
         (port,) = find_free_ports(1)
         url = f"https://127.0.0.1:{port}"
         self._write_credentials(url)
-        gates = select_known_gates(cell, "apiserver", make_gate_lister(binaries, cell))
+        gates = select_known_gates(cell, "apiserver", make_gate_lister(binaries, cell, GATE_PROGRAMS))
         flags = format_apiserver_flags(self._folder, port, user_access=False, isolated=False)
         self._start("etcd", releases.get(ETCD, KNOWN["etcd"])["etcd"], format_etcd_flags(self._folder))
         self._start(
@@ -56,9 +59,9 @@ class ApiServer:
     def _start(self, name: str, binary: Path, flags: Sequence[str]) -> None:
         log = self._folder / f"{name}.log"
         argv = [str(binary), *flags]
-        self._processes[name] = processes.start(
-            argv, folder=self._node_folder, log=log, env=CONTROL_PLANE_ENVIRONMENT, outlives=False
-        )
+        # etcd 3.4, which Debian 12 has, does not start on arm64 without this.
+        env = {**CONTROL_PLANE_ENVIRONMENT, "ETCD_UNSUPPORTED_ARCH": "arm64"}
+        self._processes[name] = processes.start(argv, folder=self._node_folder, log=log, env=env, outlives=False)
 
     def _stop_with_etcd(self) -> None:
         """Kill the API server once etcd has exited. It would let every request wait for its time limit."""

@@ -88,6 +88,8 @@ class Downloader:
             raise DownloadError(f"{checksums_url} has no checksum for {name}")
         if target.exists() and compute_sha256(target) == expected:
             return
+        # It may be a hard link to a file that is in use.
+        target.unlink(missing_ok=True)
         self._progress(f"downloading {url}")
         self._retry(url, partial(_save, url, target))
         actual = compute_sha256(target)

@@ -1,6 +1,7 @@
 """Resolves versions and obtains their binaries from an artifacts folder, the official release, or a build.
 
-Binaries are cached with their origin and checksums.
+Binaries are cached with their origin and checksums. An entry is always complete: the two programs of `lab check` are
+a product of their own, so that no release of the lab takes them for all of Kubernetes.
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ import re
 import shutil
 import tarfile
 import tomllib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from pathlib import Path
 
@@ -25,7 +26,7 @@ from lab import kubernetes
 from lab.core import disks
 from lab.core.files import write_atomically
 from lab.core.model import VERSION_PATTERN, NodeError, UsageError
-from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE
+from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE, Version
 from lab.kubernetes import build
 from lab.kubernetes.download import ChecksumError, Downloader, DownloadError
 from lab.nodes import integrity
@@ -36,7 +37,12 @@ Progress = Callable[[str], None]
 
 KNOWN = tomllib.loads((Path(__file__).parent / "releases.toml").read_text())
 KUBERNETES_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet")
-ARCH = "linux-amd64"
+ARCH = f"linux-{build.HOST_ARCH}"
+HOST_FOLDER = "{version}" if build.HOST_ARCH == "amd64" else f"{{version}}-{ARCH}"
+
+
+class LookupFailure(UsageError):
+    """The release server could not be asked for the newest release of a minor version."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +60,10 @@ class Product:
     file: str = ""
     hashes: str = ""
     member: str = ""
+    components: tuple[str, ...] = ()
     arch: str = "amd64"
+    folder: str = "{version}"
+    """The folder in the artifacts that may have its executables."""
     variable: str = ""
     """The variable that overrides ``address``, if it is not named after the product."""
     build_cpu_s: float = 0.0
@@ -79,15 +88,27 @@ KUBERNETES = Product(
     name="kubernetes",
     address="https://dl.k8s.io/release",
     binary="hyperkube",
+    components=KUBERNETES_COMPONENTS,
+    arch=build.HOST_ARCH,
+    folder=HOST_FOLDER,
     build_cpu_s=build.CPU_S,
+)
+API_SERVER = replace(
+    KUBERNETES,
+    name="kube-apiserver",
+    variable="LAB_KUBERNETES_MIRROR",
+    components=("kube-apiserver", "kubectl"),
+    build_cpu_s=build.API_SERVER_CPU_S,
 )
 ETCD = Product(
     name="etcd",
     address="https://github.com/etcd-io/etcd/releases/download",
     binary="etcd",
-    file="etcd-{version}-linux-amd64.tar.gz",
+    file=f"etcd-{{version}}-{ARCH}.tar.gz",
     hashes="SHA256SUMS",
-    member="etcd-{version}-linux-amd64/etcd",
+    member=f"etcd-{{version}}-{ARCH}/etcd",
+    arch=build.HOST_ARCH,
+    folder=HOST_FOLDER,
 )
 KUBE_PROXY = Product(
     name="kube-proxy",
@@ -167,22 +188,23 @@ def find_version(text: str, distro: str = "upstream") -> str:
     return version
 
 
-def identify_build(folder: Path, progress: Progress) -> tuple[str, dict[str, str]]:
+def identify_build(folder: Path, progress: Progress, product: Product = KUBERNETES) -> tuple[str, dict[str, str]]:
     """Return the version of a custom build, such as ``_output/bin``, and the checksums of its binaries.
 
     The hash of the binaries replaces the git suffix, so that every build is a separate cell.
     """
-    missing = [name for name in KUBERNETES_COMPONENTS if not (folder / name).is_file()]
+    missing = [name for name in product.components if not (folder / name).is_file()]
     if missing:
         targets = " ".join(f"cmd/{name}" for name in missing)
         raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
-    sha256 = {name: compute_sha256(folder / name) for name in KUBERNETES_COMPONENTS}
-    output = _ask_version(folder.absolute() / "kubelet", progress)
+    sha256 = {name: compute_sha256(folder / name) for name in product.components}
+    program = folder / ("kubelet" if product is KUBERNETES else "kube-apiserver")
+    output = _ask_version(program.absolute(), progress)
     checksums = "".join(sha256.values())
     digest = hashlib.sha256(checksums.encode()).hexdigest()[:8]
     release = RELEASE_OR_PRERELEASE.match(output.split()[-1])
     if release is None:
-        raise UsageError(f"{folder}/kubelet --version printed {output.strip()!r}, not a Kubernetes version")
+        raise UsageError(f"{program} --version printed {output.strip()!r}, not a Kubernetes version")
     return f"{release[0]}+{digest}", sha256
 
 
@@ -190,16 +212,16 @@ def _ask_version(binary: Path, progress: Progress) -> str:
     return build.run([str(binary), "--version"], binary.parent, progress)
 
 
-def fetch_newest_patch(minor: str) -> str:
+def fetch_newest_patch(minor: str, *, has_other_source: bool = False) -> str:
     """Look up the newest release of a minor version, such as ``v1.38``."""
     url = f"{KUBERNETES.mirror}/stable-{minor.removeprefix('v')}.txt"
     known = f"known releases: {', '.join(KNOWN['upstream'])}"
     try:
-        version = Downloader().fetch_text(url).strip()
+        version = Downloader(has_other_source=has_other_source).fetch_text(url).strip()
     except DownloadError as error:
         if error.status == HTTPStatus.NOT_FOUND:
             raise UsageError(f"there is no release of {minor} yet: {error}; {known}") from error
-        raise UsageError(f"cannot resolve {minor}: {error}; specify a full version; {known}") from error
+        raise LookupFailure(f"cannot resolve {minor}: {error}; specify a full version; {known}") from error
     if RELEASE.fullmatch(version) and version.startswith(f"{minor}."):
         return version
     raise UsageError(f"there is no release of {minor} yet: {url} returned {version[:40]!r}; {known}")
@@ -220,14 +242,14 @@ class Releases:
             return self.register_build(Path(text))
         return find_version(text, distro)
 
-    def register_build(self, folder: Path) -> str:
+    def register_build(self, folder: Path, product: Product = KUBERNETES) -> str:
         """Link a custom build into the cache, and return its version."""
-        version, sha256 = identify_build(folder, self._progress)
-        entry = self._locate_entry(KUBERNETES, version)
-        if _find_damaged(entry) or not all((entry / name).exists() for name in KUBERNETES_COMPONENTS):
+        version, sha256 = identify_build(folder, self._progress, product)
+        entry = self._locate_entry(product, version)
+        if _find_damaged(entry, product.components) or not all((entry / name).exists() for name in sha256):
             shutil.rmtree(entry, ignore_errors=True)
             entry.mkdir(parents=True)
-            for name in KUBERNETES_COMPONENTS:
+            for name in sha256:
                 (entry / name).symlink_to((folder / name).absolute())
             _write_origin(entry, "own", sha256)
         return version
@@ -240,7 +262,7 @@ class Releases:
         entry.parent.mkdir(parents=True, exist_ok=True)
         # Cells that run in parallel may request the same version.
         with FileLock(f"{entry}.lock"):
-            if damaged := _find_damaged(entry):
+            if damaged := _find_damaged(entry, product.components):
                 if (entry / "origin.json").exists():
                     self._progress(f"warning: {damaged} is damaged and will be replaced")
                 with disks.name_full_disk(entry.parent):
@@ -249,6 +271,30 @@ class Releases:
             if product is ETCD and record["origin"] == "build":
                 entry = self._rename_debian_etcd(entry)
         return Binaries(folder=entry, origin=record["origin"], sha256=record["sha256"])
+
+    def get_api_server(self, version: str) -> Binaries:
+        """Return kube-apiserver and kubectl. They come from all of Kubernetes only if that costs nothing more."""
+        whole = self._locate_entry(KUBERNETES, version)
+        if not _find_damaged(whole, API_SERVER.components):
+            record = json.loads((whole / "origin.json").read_text())
+            return Binaries(folder=whole, origin=record["origin"], sha256=record["sha256"])
+        artifact = self._find_artifact(KUBERNETES, version)
+        is_multi_call = artifact is not None and artifact.is_file()
+        return self.get(KUBERNETES if is_multi_call else API_SERVER, version)
+
+    def find_local_patch(self, minor: str) -> str | None:
+        """Return the newest release of a minor version whose API server is in the cache or in the artifacts."""
+        pattern = f"*{minor}.*"
+        paths = list((self._cache / "programs").glob(pattern))
+        if self._artifacts is not None:
+            paths.extend(self._artifacts.glob(pattern))
+        versions = {match[0] for path in paths if (match := RELEASE.search(path.name))}
+        return max(filter(self._has_api_server, versions), key=Version.parse, default=None)
+
+    def _has_api_server(self, version: str) -> bool:
+        entries = [self._locate_entry(product, version) for product in (KUBERNETES, API_SERVER)]
+        is_cached = any((entry / "origin.json").exists() for entry in entries)
+        return is_cached or self._find_artifact(API_SERVER, version) is not None
 
     def _select_etcd(self, preferred: str) -> str:
         """Accept another version of etcd from the artifacts, which may have been exported with Debian's."""
@@ -321,7 +367,7 @@ class Releases:
         """Return the candidate paths: a compressed binary, a plain binary and a folder."""
         assert self._artifacts is not None
         archive = self._artifacts / f"{product.binary}-{version}-linux-{product.arch}.xz"
-        return archive, archive.with_suffix(""), self._artifacts / version
+        return archive, archive.with_suffix(""), self._artifacts / _fill(product.folder, version)
 
     def _locate_entry(self, product: Product, version: str) -> Path:
         name = product.name if product.arch == "amd64" else f"{product.name}-{product.arch}"
@@ -352,6 +398,8 @@ class Releases:
                     shutil.rmtree(entry, ignore_errors=True)
                     shutil.rmtree(self._locate_downloads(entry), ignore_errors=True)
                     raise
+                if product is API_SERVER:
+                    _require_release(version, error)
                 reasons.append(f"  {origin}: {error}")
                 is_expected = origin == "artifacts" and self._artifacts is None
                 if origin != last_origin and not is_expected:
@@ -378,7 +426,7 @@ class Releases:
             verify(self._artifacts, single)
             shutil.copyfile(single, entry / product.binary)
         else:
-            names = (product.binary,) if product.file else KUBERNETES_COMPONENTS
+            names = product.components or (product.binary,)
             for name in names:
                 verify(self._artifacts, folder / name)
                 shutil.copyfile(folder / name, entry / name)
@@ -389,10 +437,13 @@ class Releases:
         downloads = self._locate_downloads(entry)
         downloads.mkdir(parents=True, exist_ok=True)
         if not product.file:
-            for name in KUBERNETES_COMPONENTS:
-                url = product.locate(f"bin/linux/amd64/{name}", version)
+            for name in product.components:
+                # What an earlier check has downloaded only needs to be verified.
+                with suppress(OSError):
+                    (downloads / name).hardlink_to(self._locate_entry(API_SERVER, version) / name)
+                url = product.locate(f"bin/linux/{product.arch}/{name}", version)
                 downloader.fetch_verified(url, f"{url}.sha256", downloads / name)
-            for name in KUBERNETES_COMPONENTS:
+            for name in product.components:
                 (downloads / name).rename(entry / name)
             return
         url = product.locate(product.file, version)
@@ -416,6 +467,7 @@ def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
     """Return the functions that make a product's binary if it cannot be downloaded, by the product's name."""
     return {
         KUBERNETES.name: build.build_kubernetes,
+        API_SERVER.name: build.build_api_server,
         ETCD.name: build.extract_etcd,
         KUBE_PROXY.name: build.build_kube_proxy,
         COREDNS.name: build.build_coredns,
@@ -425,6 +477,17 @@ def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
 def _has_other_source(product: Product) -> bool:
     """Return whether a product can be obtained if its download fails."""
     return product.name in _list_builders()
+
+
+def _require_release(version: str, error: Exception) -> None:
+    """Raise UsageError if the server has said that a release does not exist, unless the lab knows that it does."""
+    is_missing = isinstance(error, DownloadError) and error.status == HTTPStatus.NOT_FOUND
+    if is_missing and version not in KNOWN["upstream"]:
+        minor = Version.parse(version).minor
+        raise UsageError(
+            f"there is no release {version}: {error}; correct it, or pass 1.{minor}. "
+            f"If only your mirror lacks it, add it there, or build it with `lab fetch {version}`"
+        ) from error
 
 
 def _explain_unavailable(product: Product, version: str) -> str:
@@ -452,18 +515,22 @@ def _write_origin(entry: Path, origin: str, sha256: Mapping[str, str]) -> None:
     write_atomically(entry / "origin.json", json.dumps({"origin": origin, "sha256": sha256}))
 
 
-def _find_damaged(entry: Path) -> Path | None:
-    """Return a file of a cache entry that is missing or differs from its recorded hash, or else its damaged record."""
+def _find_damaged(entry: Path, components: Sequence[str]) -> Path | None:
+    """Return a file of a cache entry that is missing or differs from its recorded hash, or else its damaged record.
+
+    Of the components of Kubernetes, only ``components`` are read.
+    """
     file = entry / "origin.json"
     try:
         record = json.loads(file.read_bytes())
         origin = record["origin"]
         sha256 = record["sha256"]
-        if not integrity.is_record(sha256):
+        if not integrity.is_record(sha256) or not sha256.keys() >= set(components):
             return file
         # A custom build is linked, not copied. If it is rebuilt during a run, the node's readback says so.
         if origin == "own":
-            return None if sha256.keys() >= set(KUBERNETES_COMPONENTS) else file
-        return integrity.find_damaged(entry, sha256)
+            return None if components else file
+        unused = set(KUBERNETES_COMPONENTS).difference(components)
+        return integrity.find_damaged(entry, {name: sha256[name] for name in sha256 if name not in unused})
     except (OSError, ValueError, LookupError, TypeError):
         return file

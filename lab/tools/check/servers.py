@@ -14,7 +14,7 @@ from lab.core.signals import interrupt_on_signal, wait_for_result
 from lab.core.version import rank_version
 from lab.kubernetes import api_server
 from lab.kubernetes.gates import check_gates_exist
-from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Releases
+from lab.kubernetes.releases import ETCD, KNOWN, Binaries, Releases
 from lab.kubernetes.upstream import make_gate_lister
 from lab.terminal import console
 from lab.tools.check.discovery import Discovery
@@ -46,9 +46,9 @@ class Servers:
         if cell not in self._binaries:
             self._binaries[cell] = None
             with _report_failure(cell):
-                binaries = self.releases.get(KUBERNETES, cell.version)
+                binaries = self.releases.get_api_server(cell.version)
                 self.releases.get(ETCD, KNOWN["etcd"])
-                check_gates_exist(cell, make_gate_lister(binaries, cell))
+                check_gates_exist(cell, make_gate_lister(binaries, cell, api_server.GATE_PROGRAMS))
                 self._binaries[cell] = binaries
         return self._binaries[cell]
 
