@@ -40,6 +40,15 @@ class NodeOptions:
         return {"vcpus": str(self.vcpus), "memory_class": f"{self.memory_mib} MiB", "swap": swap}
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MachineSize:
+    """What a droplet or a host has, before the system and Kubernetes take their share."""
+
+    vcpus: int
+    memory_mib: int
+    disk_mib: int
+
+
 @dataclass(frozen=True, slots=True)
 class SchedulerTimes:
     """How long the threads of a local node have run on this machine's CPUs, and how long they have waited for one."""
@@ -191,6 +200,10 @@ class Provider(ABC):
     @abstractmethod
     def describe_node(self) -> dict[str, str | None]:
         """Return what is known before boot about the ``must_agree`` facts of the next node's environment."""
+
+    def find_largest_size(self) -> MachineSize | None:
+        """Return the largest node that the flags allow, or None if a node gets whatever size is required."""
+        return None
 
     def architecture(self) -> str:
         """Return the CPU architecture of the next node, as Go names it."""

@@ -12,10 +12,11 @@ from functools import partial
 from pathlib import Path
 from typing import Annotated
 
+from lab.core.formatting import MIB
 from lab.core.model import CleanupError, NodeError, ProviderRefusal, TransportError, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import disk, folders, ssh_config
-from lab.nodes.contract import Node, NodeOptions
+from lab.nodes.contract import MachineSize, Node, NodeOptions
 from lab.nodes.host import Command
 from lab.nodes.preflight import Check
 from lab.nodes.ssh import UPLOAD_S, Address, SshHost
@@ -91,6 +92,13 @@ class OwnHostProvider(folders.FolderProvider):
                 self._facts = _read_facts(host)
         size = NodeOptions(vcpus=int(self._facts["vcpus"]), memory_mib=int(self._facts["memory_mib"]))
         return {"provider": self.name, "engine": self._facts["engine"], **size.describe_size()}
+
+    def find_largest_size(self) -> MachineSize:
+        """See :class:`lab.nodes.contract.Provider`."""
+        with closing(_connect(self._address())) as host:
+            return MachineSize(
+                vcpus=_count_cpus(host), memory_mib=_read_memory_mib(host), disk_mib=_read_disk_mib(host)
+            )
 
     def _address(self) -> Address:
         return ssh_config.resolve(self._options.host or "", self._options.identity)
@@ -169,12 +177,26 @@ def _read_output(host: SshHost, *argv: str) -> str:
     return host.run(Command(argv=argv, repeatable=True, check=False)).stdout.strip()
 
 
-def _read_facts(host: SshHost) -> dict[str, str]:
+def _count_cpus(host: SshHost) -> int:
+    return int(_read_output(host, "getconf", "_NPROCESSORS_ONLN"))
+
+
+def _read_memory_mib(host: SshHost) -> int:
     total_kib = int(_read_output(host, "sed", "-n", r"s/^MemTotal: *\([0-9]*\) kB/\1/p", "/proc/meminfo"))
-    memory_mib = _round_to_nominal_size(total_kib // 1024)
+    return total_kib // 1024
+
+
+def _read_disk_mib(host: SshHost) -> int:
+    """Return the size of the file system that will hold the kubelet's directory."""
+    blocks, block_bytes = _read_output(host, "stat", "-f", "-c", "%b %S", "/var/lib").split()
+    return int(blocks) * int(block_bytes) // MIB
+
+
+def _read_facts(host: SshHost) -> dict[str, str]:
+    memory_mib = _round_to_nominal_size(_read_memory_mib(host))
     return {
         "engine": _read_output(host, "systemd-detect-virt", "--vm"),
-        "vcpus": _read_output(host, "getconf", "_NPROCESSORS_ONLN"),
+        "vcpus": str(_count_cpus(host)),
         "memory_mib": str(memory_mib),
         "image": _read_output(host, "sed", "-n", 's/^PRETTY_NAME="*\\([^"]*\\)"*$/\\1/p', "/etc/os-release"),
     }

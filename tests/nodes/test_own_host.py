@@ -45,6 +45,14 @@ def install(host):
 
 
 @pytest.mark.exhaustive
+def test_the_size_comes_from_the_host(host_provider: OwnHostProvider) -> None:
+    size = host_provider.find_largest_size()
+    assert size.vcpus == 2
+    assert 900 < size.memory_mib < 1024
+    assert 7000 < size.disk_mib < 10000
+
+
+@pytest.mark.exhaustive
 def test_installed_files_are_removed(host_provider, node, capsys):
     with open_node(host_provider) as ssh_node:
         assert ssh_node.facts["vcpus"] == "2"

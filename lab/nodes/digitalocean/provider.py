@@ -30,7 +30,7 @@ from lab.core.model import (
 )
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
-from lab.nodes.contract import Node, NodeOptions, NodeRecord
+from lab.nodes.contract import MachineSize, Node, NodeOptions, NodeRecord
 from lab.nodes.digitalocean import firewall
 from lab.nodes.digitalocean.first_boot import finish_boot, user_data
 from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog, suggest_size
@@ -127,6 +127,11 @@ class DropletProvider(folders.FolderProvider):
         size = self._find_size()
         options = NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"])
         return {"provider": self.name, **options.describe_size()}
+
+    def find_largest_size(self) -> MachineSize:
+        """See :class:`lab.nodes.contract.Provider`."""
+        size = self._catalog.find_largest(self._options.size)
+        return MachineSize(vcpus=size["vcpus"], memory_mib=size["memory"], disk_mib=size["disk"] * 1024)
 
     def list_warnings(self) -> list[str]:
         """See :meth:`lab.nodes.digitalocean.sizes.Catalog.list_warnings`."""

@@ -52,6 +52,13 @@ class Catalog:
         needs = f"{self.required.vcpus} CPUs and {self.required.memory_mib} MiB"
         raise UsageError(f"--size {slug}: the experiment needs {needs}; {others}")
 
+    def find_largest(self, slug: str | None) -> JSON:
+        """Look up a size, or else the largest default that is available."""
+        has_larger = any(size["slug"] == LARGER_SIZE for size in self._list_suitable())
+        if not slug and has_larger:
+            return self.find(LARGER_SIZE)
+        return self.find(slug)
+
     def list_warnings(self, slug: str | None) -> list[str]:
         """Name the size if it is not the article's, unless the experiment itself needs a larger one."""
         size = self.find(slug)

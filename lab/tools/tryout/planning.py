@@ -12,6 +12,7 @@ from lab.core.model import EXIT_UNKNOWN, JSON, Cell, LabError
 from lab.experiment import Experiment
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.nodes.contract import MachineSize
 from lab.rules.validation import find_validation_errors
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan, new_run_id
@@ -23,7 +24,7 @@ from lab.tools.tryout import adhoc, renderings, sizing
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.networks import keep_networks
 from lab.tools.tryout.trial import Trial
-from lab.tools.tryout.turns import plan_turns
+from lab.tools.tryout.turns import plan_remote_turns, plan_turns
 from lab.tools.tryout.unmeasured import Unmeasured
 
 USED_MIB = 1000
@@ -75,16 +76,17 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
             unmeasured.append(Unmeasured(workload, f"the API server rejects {name}", EXIT_UNKNOWN))
         else:
             runnable.append(workload)
+    machine = _find_machine(trial, folders) if runnable else None
     groups = []
     for cells, own in renderings.group_versions(runnable, trial.cells):
-        too_large = _list_too_large(trial, cells, own)
+        too_large = _list_too_large(trial, cells, own, machine)
         unmeasured += too_large
         left_out = {pod.workload.number for pod in too_large}
         fitting = [workload for workload in own if workload.number not in left_out]
         counted = [pod.workload for pod in too_large if trial.mode.takes_turns and _has_quota(pod.workload)]
         try:
             if fitting:
-                groups.append(_plan_group(trial, cells, fitting, counted, _make_folder(folders)))
+                groups.append(_plan_group(trial, cells, fitting, counted, machine, _make_folder(folders)))
         except LabError as error:
             unmeasured += [Unmeasured(workload, str(error), error.exit_code, cells) for workload in fitting]
     return PodPlan(groups=groups, invalid=invalid, unmeasured=unmeasured)
@@ -92,9 +94,22 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
 
 def plan_without_pods(trial: Trial, cells: tuple[Cell, ...], folders: ExitStack) -> Group:
     """Return a group that has no stage yet, for remote nodes that only judge the objects."""
-    folder = _make_folder(folders)
-    lab = trial.nodes.make_lab(Experiment.from_cases(folder, {}, {}), folder)
+    lab = _make_empty_lab(trial, folders)
     return Group(workloads=(), plan=set_parallel(_build_plan(cells, (), keeps=False), lab, None), lab=lab)
+
+
+def _find_machine(trial: Trial, folders: ExitStack) -> MachineSize | None:
+    """Return the size of the droplet or host on which the pods take turns, if they do."""
+    if trial.provider.is_local or not trial.mode.takes_turns:
+        return None
+    provider = _make_empty_lab(trial, folders).provider
+    provider.require_ready()
+    return provider.find_largest_size()
+
+
+def _make_empty_lab(trial: Trial, folders: ExitStack) -> Lab:
+    folder = _make_folder(folders)
+    return trial.nodes.make_lab(Experiment.from_cases(folder, {}, {}), folder)
 
 
 def _make_folder(folders: ExitStack) -> Path:
@@ -105,11 +120,16 @@ def _has_quota(workload: Workload) -> bool:
     return bool(workload.get_context("ResourceQuota"))
 
 
-def _list_too_large(trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload]) -> list[Unmeasured]:
+def _list_too_large(
+    trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload], machine: MachineSize | None
+) -> list[Unmeasured]:
     most_cpus = trial.find_cpu_limit()
     pods = []
     for workload in workloads:
-        if reason := sizing.explain_too_large(workload, trial.chosen_size, most_cpus):
+        reason = sizing.explain_too_large(workload, trial.chosen_size, most_cpus)
+        if machine and not reason:
+            reason = sizing.explain_exceeds_machine(workload, machine)
+        if reason:
             if _has_quota(workload) and not trial.mode.takes_turns:
                 reason += "; the quotas do not count such a pod"
             pods.append(Unmeasured(workload, reason, EXIT_UNKNOWN, cells))
@@ -117,7 +137,12 @@ def _list_too_large(trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[W
 
 
 def _plan_group(
-    trial: Trial, cells: tuple[Cell, ...], workloads: Sequence[Workload], counted: Sequence[Workload], folder: Path
+    trial: Trial,
+    cells: tuple[Cell, ...],
+    workloads: Sequence[Workload],
+    counted: Sequence[Workload],
+    machine: MachineSize | None,
+    folder: Path,
 ) -> Group:
     mode = trial.mode
     submitted = sorted([*workloads, *counted], key=lambda workload: workload.number) if counted else workloads
@@ -128,11 +153,15 @@ def _plan_group(
     most_cpus = trial.find_cpu_limit()
     needs = mode.measure_needs(experiment, workloads, most_cpus)
     turns = [list(workloads)]
-    if mode.takes_turns:
-        turns = plan_turns(workloads, trial.chosen_size, most_cpus, is_local=trial.provider.is_local)
+    if machine:
+        turns = plan_remote_turns(workloads, machine)
+    elif mode.takes_turns:
+        turns = plan_turns(workloads, trial.chosen_size, most_cpus)
     experiment = sizing.fit_node(experiment, turns, trial.chosen_size, most_cpus, needs)
     if not trial.chosen_size.memory_mib:
         experiment = mode.enlarge(experiment, workloads)
+    if machine:
+        experiment = sizing.limit_node(experiment, machine)
     lab = trial.nodes.make_lab(experiment, trial.flags.results or folder)
     stages = mode.list_stages(workloads)
     if len(turns) > 1 or counted:

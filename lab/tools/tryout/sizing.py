@@ -16,7 +16,9 @@ from msgspec import structs
 from lab.core.formatting import MIB
 from lab.core.model import LabError, UsageError
 from lab.experiment import Experiment
+from lab.kubernetes.contract import EVICTION_THRESHOLD
 from lab.manifest.workloads import Workload
+from lab.nodes.contract import MachineSize
 from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
@@ -55,6 +57,13 @@ def fit_node(
         memory_mib += pages_bytes >> 20
     node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=dict(pages))
     return replace(experiment, node=node)
+
+
+def limit_node(experiment: Experiment, machine: MachineSize) -> Experiment:
+    """Return the experiment with no more than the machine has. A pod that has a turn to itself needs no margin."""
+    cpus = min(experiment.node.cpus, machine.vcpus)
+    memory_mib = min(experiment.node.memory_mib, machine.memory_mib)
+    return replace(experiment, node=structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib))
 
 
 def find_largest(sizes: Sequence[Size]) -> Size:
@@ -102,6 +111,21 @@ def explain_too_large(workload: Workload, chosen: Size, most_cpus: int | None) -
     size = _compute_size([workload], most_cpus, ANY, chosen)
     excess = _explain_excess([workload], size, most_cpus)
     return f"the request is {excess}" if excess else ""
+
+
+def explain_exceeds_machine(workload: Workload, machine: MachineSize) -> str:
+    """Return why a pod cannot fit on a droplet or a host, or an empty string."""
+    cpus, requested_mib = sum_requests([workload])
+    threshold_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
+    most_mib = max(0, machine.memory_mib - threshold_mib)
+    clauses = []
+    if cpus > machine.vcpus:
+        clauses.append(f"{float(cpus):g} CPUs, but the node has {machine.vcpus} at most")
+    if requested_mib > most_mib:
+        clauses.append(f"{math.ceil(requested_mib)} MiB of memory, but the node has {most_mib} MiB for pods at most")
+    if not clauses:
+        return ""
+    return f"the request is {', and '.join(clauses)}; use a larger --size or --host"
 
 
 def sum_requests(workloads: Sequence[Workload]) -> tuple[Fraction, Fraction]:

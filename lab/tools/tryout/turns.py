@@ -7,6 +7,7 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from lab.manifest.workloads import Workload
+from lab.nodes.contract import MachineSize
 from lab.tools.tryout import sizing
 from lab.tools.tryout.sizing import Size
 
@@ -17,14 +18,12 @@ USER_MODE_TURN_PODS = 15
 """The pods of a turn must also be deleted in time, and 50 take almost half of that limit."""
 MAX_GUEST_CPUS = 255
 """The most that a guest can address without x2APIC."""
-REMOTE_NODE = Size(cpus=4, memory_mib=8192)
-"""The larger one of the default sizes of a droplet."""
 SMALL_NODE = Size(cpus=2, memory_mib=16384)
 """A local node for turns. Under User-Mode Linux, more CPUs cost more time than the turns that they save."""
 LOCAL_STORAGE_MIB = 7900
 """The allocatable ephemeral storage of a local node is 7963 MiB."""
-REMOTE_STORAGE_MIB = 70 * 1024
-"""That of the smaller default droplet, whose disk has 80 GB."""
+ALLOCATABLE_DISK = Fraction(7, 8)
+"""The share of a remote disk that pods may request. The file system and the eviction threshold take the rest."""
 
 
 class Room(NamedTuple):
@@ -68,10 +67,8 @@ def divide(requests: Sequence[Room], room: Room) -> list[list[int]]:
     return turns
 
 
-def plan_turns(
-    workloads: Sequence[Workload], chosen: Size, most_cpus: int | None, *, is_local: bool
-) -> list[list[Workload]]:
-    """Return one turn if the largest node holds all pods. Otherwise a node is only as large as a single pod needs."""
+def plan_turns(workloads: Sequence[Workload], chosen: Size, most_cpus: int | None) -> list[list[Workload]]:
+    """Return one turn if the largest local node holds all pods. Otherwise it is only as large as one pod needs."""
     requests = [_measure_request(workload, chosen) for workload in workloads]
 
     def divide_for(node: Size, user_mode_pods: int) -> list[list[int]]:
@@ -79,17 +76,29 @@ def plan_turns(
             cpus=Fraction(chosen.cpus or node.cpus),
             memory_mib=_measure_memory(node, chosen),
             pods=user_mode_pods if most_cpus else KUBELET_MAX_PODS,
-            storage_mib=Fraction(LOCAL_STORAGE_MIB if is_local else REMOTE_STORAGE_MIB),
+            storage_mib=Fraction(LOCAL_STORAGE_MIB),
         )
         return divide(requests, room)
 
-    largest = Size(most_cpus or MAX_GUEST_CPUS, sizing.find_memory_limit()) if is_local else REMOTE_NODE
+    largest = Size(most_cpus or MAX_GUEST_CPUS, sizing.find_memory_limit())
     turns = divide_for(largest, USER_MODE_MAX_PODS)
     if len(turns) > 1:
-        usual = SMALL_NODE if is_local else REMOTE_NODE
         needed = [sizing.size_node([workload], most_cpus, chosen=chosen) for workload in workloads]
-        turns = divide_for(sizing.find_largest([usual, *needed]), USER_MODE_TURN_PODS)
+        turns = divide_for(sizing.find_largest([SMALL_NODE, *needed]), USER_MODE_TURN_PODS)
     return [[workloads[index] for index in turn] for turn in turns]
+
+
+def plan_remote_turns(workloads: Sequence[Workload], machine: MachineSize) -> list[list[Workload]]:
+    """Return the turns on a droplet or a host."""
+    requests = [_measure_request(workload, sizing.ANY) for workload in workloads]
+    memory_mib = min(machine.memory_mib, sizing.find_memory_limit())
+    room = Room(
+        cpus=Fraction(machine.vcpus),
+        memory_mib=_measure_memory(Size(memory_mib=memory_mib), sizing.ANY),
+        pods=KUBELET_MAX_PODS,
+        storage_mib=machine.disk_mib * ALLOCATABLE_DISK,
+    )
+    return [[workloads[index] for index in turn] for turn in divide(requests, room)]
 
 
 def _measure_request(workload: Workload, chosen: Size) -> Room:
@@ -104,4 +113,4 @@ def _measure_memory(node: Size, chosen: Size) -> Fraction:
     """Return the MiB that the pods of a turn may request."""
     if chosen.memory_mib:
         return sizing.estimate_allocatable_mib(chosen.memory_mib)
-    return (node.memory_mib - sizing.NODE_HEADROOM_MIB) / sizing.MEMORY_MARGIN
+    return max(0, node.memory_mib - sizing.NODE_HEADROOM_MIB) / sizing.MEMORY_MARGIN

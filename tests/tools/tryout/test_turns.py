@@ -8,9 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core.model import UsageError
+from lab.nodes.contract import MachineSize
 from lab.tools.tryout import sizing
 from lab.tools.tryout.sizing import ANY, Size
-from lab.tools.tryout.turns import Room, divide, plan_turns
+from lab.tools.tryout.turns import Room, divide, plan_remote_turns, plan_turns
 from tests.helpers.manifests import parse_workloads
 
 AMOUNTS = st.fractions(0, 10, max_denominator=10)
@@ -48,28 +49,29 @@ def test_pods_that_fit_exactly_have_one_turn(requests):
 
 
 @pytest.mark.parametrize(
-    ("requests", "chosen", "most_cpus", "is_local", "lengths"),
+    ("requests", "chosen", "most_cpus", "lengths"),
     [
-        ([{"cpu": 2}] * 4, ANY, 8, True, [4]),
-        ([{"cpu": 2}] * 5, ANY, 8, True, [1] * 5),
-        ([{"cpu": 2}] * 5, ANY, None, True, [5]),
-        ([{"cpu": 6}, *[{"cpu": 2}] * 3], ANY, 8, True, [1, 3]),
-        ([{}] * 50, ANY, 8, True, [50]),
-        ([{}] * 51, ANY, 8, True, [15, 15, 15, 6]),
-        ([{}] * 111, ANY, None, True, [110, 1]),
-        ([{"ephemeral-storage": "3Gi"}] * 3, ANY, 8, True, [2, 1]),
-        ([{"cpu": 1}] * 3, Size(cpus=2), 8, True, [2, 1]),
-        ([{"memory": "300Mi"}] * 3, Size(memory_mib=1024), 8, True, [2, 1]),
-        ([{"cpu": 64}, {"cpu": 1}], Size(cpus=1), 8, True, [2]),
+        ([{"cpu": 2}] * 4, ANY, 8, [4]),
+        ([{"cpu": 2}] * 5, ANY, 8, [1] * 5),
+        ([{"cpu": 2}] * 5, ANY, None, [5]),
+        ([{"cpu": 6}, *[{"cpu": 2}] * 3], ANY, 8, [1, 3]),
+        ([{}] * 50, ANY, 8, [50]),
+        ([{}] * 51, ANY, 8, [15, 15, 15, 6]),
+        ([{}] * 111, ANY, None, [110, 1]),
+        ([{"ephemeral-storage": "3Gi"}] * 3, ANY, 8, [2, 1]),
+        ([{"cpu": 1}] * 3, Size(cpus=2), 8, [2, 1]),
+        ([{"memory": "300Mi"}] * 3, Size(memory_mib=1024), 8, [2, 1]),
+        ([{"cpu": 64}, {"cpu": 1}], Size(cpus=1), 8, [2]),
     ],
 )
-def test_turns_begin_where_a_node_ends(requests, chosen, most_cpus, is_local, lengths):
-    turns = plan_turns(make_pods(*requests), chosen, most_cpus, is_local=is_local)
+def test_turns_begin_where_a_node_ends(requests, chosen, most_cpus, lengths):
+    turns = plan_turns(make_pods(*requests), chosen, most_cpus)
     assert list(map(len, turns)) == lengths
 
 
 def test_many_small_pods_fit_a_default_droplet():
-    turns = plan_turns(make_pods(*[{"cpu": "250m", "memory": "512Mi"}] * 40), ANY, None, is_local=False)
+    droplet = MachineSize(vcpus=4, memory_mib=8192, disk_mib=160 * 1024)
+    turns = plan_remote_turns(make_pods(*[{"cpu": "250m", "memory": "512Mi"}] * 40), droplet)
     size = sizing.find_largest([sizing.size_node(turn, None) for turn in turns])
     assert (len(turns), size.cpus <= 4, size.memory_mib <= 8192) == (5, True, True)
 
