@@ -1,4 +1,4 @@
-"""Recognize something else in place of a path, such as a version or a report, and give the command that was meant."""
+"""Recognize a misplaced argument, such as a version in place of a path, and give the command that was meant."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from lab.manifest.owners import is_workload_resource
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
 _TAKE_MANIFESTS = ("why", "try", "scan", "check")
 _REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
+_IMPLIED_BY_CHECK = {"--render": "renders charts and kustomizations", "--strict": "fails if the upgrade does harm"}
 _KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".toml")
 _URL = re.compile(r"https?://")
@@ -50,6 +51,18 @@ class CommandLine:
     def list_other_operands(self, positions: Collection[int]) -> list[str]:
         """Return the operands at all other positions."""
         return [operand for position, operand in self.operands.items() if position not in positions]
+
+
+def reject_implied_flags(name: str, arguments: Sequence[str]) -> None:
+    """Raise UsageError with the right command if a flag of `lab try` asks `lab check` for what it always does."""
+    end = arguments.index("--") if "--" in arguments else len(arguments)
+    flags = [flag for flag in _IMPLIED_BY_CHECK if flag in arguments[:end]]
+    if name != "check" or not flags:
+        return
+    actions = ", and always ".join(_IMPLIED_BY_CHECK[flag] for flag in flags)
+    rest = [argument for argument in arguments[:end] if argument not in flags]
+    command = _format(name, *rest, *arguments[end:])
+    raise UsageError(f"`lab check` always {actions}. Omit {' and '.join(flags)}:{command}")
 
 
 def check_operands(line: CommandLine) -> None:

@@ -10,7 +10,7 @@ from typer.core import TyperCommand, TyperOption
 
 from lab.cli.commas import join_lists, split_versions
 from lab.cli.installed import format_program
-from lab.cli.misplaced import CommandLine, check_operands
+from lab.cli.misplaced import CommandLine, check_operands, reject_implied_flags
 from lab.core.model import UsageError
 from lab.terminal import console
 
@@ -21,6 +21,7 @@ class WarningCommand(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the arguments as usual, then warn."""
         if not ctx.resilient_parsing:
+            reject_implied_flags(str(self.name), args)
             self._require_commas(args)
             self._check_operands(args)
             self._require_two_arguments(args)
