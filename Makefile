@@ -65,7 +65,7 @@ venv-package:
 .venv/.installed: pyproject.toml constraints.txt | venv-package
 	@test ! -e .venv || $(BIN)/python -c '$(CHECK_PYTHON)' '' '' 2>/dev/null || $(PYTHON) -m venv --clear .venv
 	test -e $(BIN)/pip || $(PYTHON) -m venv .venv
-	$(INSTALL) '.[run]'
+	$(INSTALL) .
 	@touch $@
 
 .venv/.tools: .venv/.installed

@@ -7,7 +7,7 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.cli import installed
+from lab import __version__
 from lab.cli.provider_options import NodeFlags, add_node_flags, format_flag
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
@@ -48,11 +48,7 @@ def doctor(
 
 
 def _run_checks(provider: Provider, nodes: NodeFlags) -> list[Check]:
-    installation = Check(*installed.check())
-    checks = [installation]
-    # The checks of remote providers need the packages of the `run` extra.
-    if provider.is_local or not installation.fix:
-        checks += provider.run_preflight()
+    checks = [Check("lab", __version__), *provider.run_preflight()]
     if provider.is_local and nodes.provider is None:
         checks.append(Check("cloud", "no token: nodes are local"))
     return checks

@@ -7,7 +7,6 @@ import shlex
 import shutil
 import sys
 from importlib.metadata import PackageNotFoundError, distribution
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -15,12 +14,12 @@ from urllib.parse import urlsplit
 NAME = "node-lab"
 
 
-def format_install_command(extras: str = "run") -> str:
-    """Return the command that installs the package with ``extras``."""
+def format_dask_install_command() -> str:
+    """Return the command that installs the package with Dask."""
     origin = _read_origin()
     prefix = "git+" if "vcs_info" in origin else ""
     source = f" @ {prefix}{origin['url']}" if origin else ""
-    return f"pipx install --force '{NAME}[{extras}]{source}'"
+    return f"pipx install --force '{NAME}[dask]{source}'"
 
 
 def format_program() -> str:
@@ -34,13 +33,6 @@ def format_program() -> str:
     found = shutil.which(started.name)
     is_on_path = found is not None and Path(found).resolve() == started.resolve()
     return started.name if is_on_path else shlex.quote(sys.argv[0])
-
-
-def check() -> tuple[str, str, str]:
-    """Check for `lab doctor` that the `run` extra is installed. Return (name, state, fix)."""
-    if find_spec("paramiko") is None:
-        return "lab", "installed without the `run` extra, which boots nodes", format_install_command()
-    return "lab", "complete", ""
 
 
 def format_bug_notice() -> str:

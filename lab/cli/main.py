@@ -1,6 +1,6 @@
 """The `lab` entry point: registers subcommands and maps errors to exit codes.
 
-Subcommands import measurement dependencies lazily, so that `lab scan` starts quickly and works without them.
+Subcommands import measurement dependencies lazily, so that `lab scan` starts quickly.
 """
 
 from __future__ import annotations
@@ -178,8 +178,8 @@ def _run_command(args: list[str]) -> int:
         # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
         return EXIT_BROKEN_PIPE if error.code else EXIT_OK
     except Exception as error:
-        if isinstance(error, ModuleNotFoundError) and not str(error.name).startswith("lab"):
-            _report_missing_extra(error, _find_subcommand(args))
+        if isinstance(error, ModuleNotFoundError) and error.name in ("dask", "distributed"):
+            _report_missing_dask()
             return EXIT_USAGE
         console.print_error(traceback.format_exc())
         code = EXIT_BUG
@@ -197,12 +197,7 @@ def _find_subcommand(args: list[str]) -> str:
     return ""
 
 
-def _report_missing_extra(error: ModuleNotFoundError, subcommand: str) -> None:
+def _report_missing_dask() -> None:
     from lab.cli import installed
 
-    if error.name in ("dask", "distributed"):
-        command = installed.format_install_command("run,dask")
-        console.print_error(f"--dask needs Dask. Install it: {command}")
-    else:
-        command = installed.format_install_command()
-        console.print_error(f"`lab {subcommand}` needs the `run` extra. Install it: {command}")
+    console.print_error(f"--dask needs Dask. Install it: {installed.format_dask_install_command()}")

@@ -154,5 +154,5 @@ def _build_setup_steps() -> list[dict[str, Any]]:
         {"run": 'git config --global --add safe.directory "*"'},
         {"uses": "actions/checkout@v7", "with": {"fetch-depth": 0}},
         {"run": 'python3 -m venv /opt/lab && echo /opt/lab/bin >>"$GITHUB_PATH"'},
-        {"run": 'pip wheel --no-deps -w /tmp/wheel "$LAB_SOURCE" && pip install "$(echo /tmp/wheel/*.whl)[run]"'},
+        {"run": 'pip install "$LAB_SOURCE"'},
     ]

@@ -1,4 +1,4 @@
-"""Internal errors and incomplete installations."""
+"""Internal errors and an installation without Dask."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from lab.cli import installed
 from lab.cli.main import main
-from lab.core.model import EXIT_NODE, EXIT_USAGE, register_secret
+from lab.core.model import EXIT_USAGE, register_secret
 
 
 @pytest.fixture
@@ -40,20 +40,20 @@ def test_an_internal_error_has_its_own_exit_code(raises, capfd):
     [
         (
             {"url": "https://git.example/lab", "vcs_info": {"vcs": "git"}},
-            "'node-lab[run] @ git+https://git.example/lab'",
+            "'node-lab[dask] @ git+https://git.example/lab'",
         ),
-        ({"url": "file:///tmp/node_lab.whl", "archive_info": {}}, "'node-lab[run] @ file:///tmp/node_lab.whl'"),
-        (None, "'node-lab[run]'"),
+        ({"url": "file:///tmp/node_lab.whl", "archive_info": {}}, "'node-lab[dask] @ file:///tmp/node_lab.whl'"),
+        (None, "'node-lab[dask]'"),
     ],
     ids=["git", "wheel", "index"],
 )
-def test_a_missing_extra_prints_the_install_command(raises, capfd, monkeypatch, origin, requirement):
+def test_missing_dask_prints_the_install_command(raises, capfd, monkeypatch, origin, requirement):
     class Distribution:
         def read_text(self, name):
             return json.dumps(origin) if origin and name == "direct_url.json" else None
 
     monkeypatch.setattr(installed, "distribution", lambda name: Distribution())
-    raises(ModuleNotFoundError("No module named 'paramiko'", name="paramiko"))
+    raises(ModuleNotFoundError("No module named 'dask'", name="dask"))
     assert main(["scan"]) == EXIT_USAGE
     err = capfd.readouterr().err
     assert f"pipx install --force {requirement}" in err
@@ -65,7 +65,7 @@ def test_an_installation_unknown_to_pip_is_not_an_internal_error(monkeypatch):
         raise importlib.metadata.PackageNotFoundError(name)
 
     monkeypatch.setattr(installed, "distribution", unknown)
-    assert "node-lab[run]" in installed.format_install_command()
+    assert "node-lab[dask]" in installed.format_dask_install_command()
 
 
 def test_shell_completion(capfd, monkeypatch):
@@ -80,10 +80,3 @@ def test_shell_completion(capfd, monkeypatch):
 def test_common_spellings_of_help_are_accepted(capfd, args):
     assert main(args) == 0
     assert "--help" in capfd.readouterr().out
-
-
-def test_doctor_reports_a_missing_run_extra(capfd, monkeypatch):
-    monkeypatch.setattr(installed, "find_spec", lambda name: None)
-    assert main(["doctor", "--json"]) == EXIT_NODE
-    line = next(line for line in json.loads(capfd.readouterr().out) if line["what"] == "lab")
-    assert "node-lab[run]" in line["fix"]

@@ -6,9 +6,7 @@ import io
 import json
 import os
 import re
-import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -162,22 +160,6 @@ def test_a_possible_finding_stays_possible_after_an_upgrade(run, tmp_path, text)
 
     assert (code, "may run" in out, note in " ".join(out.split())) == (0, True, True)
     assert run("x.yaml", "--templates", "--cluster-version", "1.37")[0] == 0
-
-
-def test_scan_imports_no_package_of_the_run_extra(tmp_path):
-    """This lets it work without extras, and keeps a commit hook fast."""
-    write(tmp_path, x_yaml=HARMLESS)
-    extra = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["run"]
-    names = {re.split(r"[=>]", requirement)[0].removeprefix("python-") for requirement in extra} - {
-        "typing_extensions"
-    }  # typer needs it too
-    code = f"import sys; from lab.cli.main import main; print(main(['scan', 'x.yaml']), {names} & sys.modules.keys())"
-    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    result = subprocess.run(
-        [sys.executable, "-c", code], cwd=tmp_path, env=environment, capture_output=True, text=True, check=True
-    )
-
-    assert result.stdout.splitlines()[-1] == "0 set()"
 
 
 # --- output formats ---------------------------------------------------------------------------------------------------

@@ -189,6 +189,9 @@ lab check deploy --versions 1.36,1.37 --json
 lab check - --versions 1.36,1.37
 lab try deploy --render --exclude vendor/
 """
+RELEASE_0_14_0 = """\
+lab check . --versions 1.36,1.37 --allow-unjudged --download
+"""
 DOCUMENTED = (
     RELEASE_0_1_0_A
     + RELEASE_0_1_0_B
@@ -201,6 +204,7 @@ DOCUMENTED = (
     + RELEASE_0_11_0
     + RELEASE_0_12_0
     + RELEASE_0_13_0
+    + RELEASE_0_14_0
 )
 GONE = """\
 lab demo

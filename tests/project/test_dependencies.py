@@ -1,0 +1,58 @@
+"""One installation has every package, and the quick subcommands import few of them."""
+
+import re
+import subprocess
+import sys
+import tomllib
+from importlib.metadata import packages_distributions
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import NEWEST, ROOT
+
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+LIST_IMPORTS = """
+import sys
+at_start = set(sys.modules)
+from lab.cli.main import main
+code = main()
+print(*(sys.modules.keys() - at_start))
+sys.exit(code)
+"""
+# Release 0.13.0 imports these for the same commands.
+READER_IMPORTS = {"annotated_doc", "rich", "shellingham", "typer", "yaml"}
+CHECK_IMPORTS = READER_IMPORTS | {
+    "_cffi_backend", "bcrypt", "certifi", "charset_normalizer", "cryptography", "filelock", "idna", "jinja2",
+    "markdown_it", "markupsafe", "mdurl", "msgspec", "packaging", "platformdirs", "requests", "simpleeval", "trustme",
+    "truststore", "typing_extensions", "urllib3",
+}  # fmt: skip
+
+
+def list_third_party_imports(*arguments: str) -> set[str]:
+    command = [sys.executable, "-c", LIST_IMPORTS, *arguments]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300)
+    assert result.returncode in (0, 1), result.stderr
+    modules = set(result.stdout.splitlines()[-1].split())
+    assert "yaml" in modules
+    third_party = packages_distributions().keys() - {"lab"}
+    return modules & third_party
+
+
+def test_the_main_job_needs_no_extra() -> None:
+    names = {re.split("[=>]", requirement)[0] for requirement in PROJECT["dependencies"]}
+    assert names >= {"paramiko", "python-digitalocean", "pyyaml", "jinja2", "pandas", "tabulate"}
+
+
+def test_the_released_extra_exists_and_adds_nothing() -> None:
+    assert PROJECT["optional-dependencies"]["run"] == []
+
+
+@pytest.mark.parametrize("line", ["why examples/web.yaml", "scan examples"])
+def test_why_and_scan_import_no_further_package(line: str) -> None:
+    assert list_third_party_imports(*line.split()) <= READER_IMPORTS
+
+
+def test_the_check_imports_no_further_package(artifacts: Path) -> None:
+    flags = ["--versions", NEWEST, "--artifacts", str(artifacts)]
+    assert list_third_party_imports("check", "examples", *flags) <= CHECK_IMPORTS
