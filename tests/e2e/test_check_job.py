@@ -1,0 +1,82 @@
+"""The GitLab job of the manual, with empty caches and without root. It installs the last commit of this clone."""
+
+import json
+import os
+import pwd
+import re
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.conftest import ROOT
+from tests.kubernetes.mirror import install_packages, serve_mirror
+
+pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not shutil.which("micromamba"), reason="micromamba is not installed")]
+
+FLOW_SCHEMA = """\
+apiVersion: flowcontrol.apiserver.k8s.io/v1beta3
+kind: FlowSchema
+metadata: {name: batch}
+spec:
+  priorityLevelConfiguration: {name: batch}
+"""
+
+
+@pytest.fixture
+def project() -> Iterator[Path]:
+    """A folder with manifests and a clone of the lab. Another user could not enter pytest's folders."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        (folder / "deploy").mkdir()
+        (folder / "deploy/flow.yaml").write_text(FLOW_SCHEMA)
+        subprocess.run(["git", "clone", "-q", "--bare", "--no-hardlinks", ROOT, folder / "lab.git"], check=True)
+        yield folder
+
+
+def read_script() -> str:
+    """Return the job's commands after the installation of its tools."""
+    manual = (ROOT / "docs/how-to/check-manifests.md").read_text()
+    block = re.search(r"```yaml\n(check-upgrade:.*?)```", manual, re.DOTALL)
+    tools, *commands = yaml.safe_load(block[1])["check-upgrade"]["script"]
+    assert "uv" in tools.split()
+    return re.sub(r"--versions \S+", "--versions 1.31,1.32", "\n".join(commands))
+
+
+def give_to_nobody(folder: Path) -> dict[str, object]:
+    """Return the arguments of ``subprocess.run`` that drop root, if the tests have it."""
+    if os.geteuid() != 0:
+        return {}
+    subprocess.run(["chown", "-R", "nobody", folder], check=True)
+    return {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid, "extra_groups": []}
+
+
+def test_the_job_fails_for_a_removed_api_version_and_names_its_successor(project: Path, tmp_path: Path) -> None:
+    user = give_to_nobody(project)
+    tools = install_packages(project / "tools", "uv")
+    env = {name: value for name, value in os.environ.items() if not name.startswith(("LAB_", "XDG_"))}
+    env |= {
+        "HOME": str(project),
+        "PATH": f"{tools}:{os.defpath}",
+        "LAB_CACHE": str(project / ".lab-cache"),
+        "LAB_DEBIAN_SNAPSHOT": "off",
+        "NODE_LAB_REPO": (project / "lab.git").as_uri(),
+        "UV_PYTHON_DOWNLOADS": "never",
+    }
+    argv = ["sh", "-ec", read_script()]
+    with serve_mirror(tmp_path) as mirror:
+        mirror.add_real_programs()
+        job = subprocess.run(
+            argv, cwd=project, env=env | mirror.env, capture_output=True, text=True, timeout=900, check=False, **user
+        )
+
+    print(job.stderr)
+    assert job.returncode == 1
+    assert re.search(r"flowcontrol\.apiserver\.k8s\.io/v1\b", job.stderr)
+    document = json.loads((project / "upgrade.json").read_text())
+    assert "flowcontrol.apiserver.k8s.io/v1beta3" in str(document)
+    assert mirror.list_sent_components() == ["kube-apiserver", "kube-apiserver", "kubectl", "kubectl"]
