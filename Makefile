@@ -114,7 +114,7 @@ lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run \
-		experiments/*.sh experiments/*/images/*.sh benchmarks/programs/*.sh scripts/*.sh examples/*.sh
+		experiments/*.sh experiments/*/images/*.sh benchmarks/programs/*.sh scripts/*.sh
 
 mutate: .venv/.mutmut ## mutation-test the code that decides a verdict; needs no node, works in build/mutation/
 	$(BIN)/python benchmarks/mutation.py $(MUTATE)

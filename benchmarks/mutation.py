@@ -48,7 +48,9 @@ AREAS = {
     ),
     "gate": (
         {
-            **{f"lab.tools.check.{name}": ["*"] for name in ("parts", "results", "comparing", "verdict")},
+            **{f"lab.tools.check.{name}": ["*"] for name in ("pairing", "results", "comparing", "verdict")},
+            "lab.tools.common.gaps": ["*"],
+            "lab.tools.reader.parts": ["*"],
             "lab.tools.tryout.strict": ["*"],
         },
         [

@@ -13,10 +13,9 @@ from typing import Any
 
 from tabulate import tabulate
 
-from lab.manifest.read import find_files
-from lab.tools.helm.known_charts import Charts
-from lab.tools.inputs.render import Rendering
-from lab.tools.kustomize.kustomizations import Kustomizations
+from lab.tools.pods.outputs import RenderedInput
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputReader, InputSelection
 
 LAB = [sys.executable, "-m", "lab"]
 KEYS = {"scan": "findings", "why": "pods"}
@@ -57,12 +56,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder")
     os.chdir(parser.parse_args().folder)
-    files = list(find_files(".", print, ("",)))
-    # Kustomizations with remote references have no command.
-    units = Rendering(files, Kustomizations(files), Charts(), None, (36,)).units
-    commands = [command for unit in units for command in unit.commands.values()]
+    reader = InputReader(InputSelection(listing=Listing(["."]), renders=True))
+    units = RenderedInput(reader, {36: "1.36.0"}, {}).units
+    helm = ["helm", "template", "--kube-version=1.36.0", "--skip-schema-validation"]
+    programs = {True: helm, False: ["kubectl", "kustomize", "--load-restrictor=LoadRestrictionsNone"]}
+    commands = [[*programs[unit.is_chart], os.path.abspath(unit.root)] for unit in units if unit.outputs]
     outputs = {file for unit in units for file in unit.outputs}
-    print(f"{sum(bool(unit.outputs) for unit in units)} rendered, {sum(bool(unit.error) for unit in units)} failed")
+    print(f"{sum(bool(unit.outputs) for unit in units)} rendered, {sum(bool(unit.failure) for unit in units)} failed")
     rows = []
     for subcommand in KEYS:
         start = time.monotonic()

@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from lab.cli.input_options import AllowUnjudgedOption, DownloadOption, make_downloader
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import Cell, UsageError
 from lab.terminal import console
 from lab.tools.common.accounting import warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.helm.values_files import open_values
-from lab.tools.inputs.listing import Listing
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputSelection, require_namespace, require_paths
 
 if TYPE_CHECKING:
     from lab.kubernetes.releases import Releases
@@ -27,9 +29,6 @@ docker run --rm -v "$PWD:/src:ro" -v node-lab:/root/.cache -w /src \\
   python:3.12-alpine sh -c "apk add -q git helm uv &&
   uvx --from git+$NODE_LAB_REPO lab check . --versions 1.36,1.37"
 """
-
-AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Let parts that were not judged pass.")]
-DownloadOption = Annotated[bool, typer.Option("--download", help="Fetch dependencies and remote bases.")]
 
 
 def check(
@@ -75,9 +74,7 @@ def check(
     from lab.runner.cells import require_all_items
     from lab.tools.check import output, steps
     from lab.tools.check.document import build_document
-    from lab.tools.check.reading import Selection, require_namespace, require_paths
     from lab.tools.check.servers import Servers
-    from lab.tools.helm.dependencies import Downloader
 
     if versions is None:
         versions = ",".join(KNOWN["upstream"][-2:])
@@ -89,11 +86,15 @@ def check(
     releases = Releases(cache=get_cache_folder(), artifacts=artifacts, progress=console.say)
     cells = _choose_cells(releases, versions, gate or ())
     exclusions = Exclusions(exclude or (), paths)
-    downloader = Downloader(get_cache_folder()) if download else None
     servers = Servers(releases=releases, cache=get_cache_folder(), log=console.say)
     with open_values(values or ()) as files:
-        selection = Selection(
-            listing=Listing(paths, exclusions), namespace=namespace, values=files, downloader=downloader
+        selection = InputSelection(
+            listing=Listing(paths, exclusions),
+            namespace=namespace,
+            values=files,
+            renders=True,
+            is_exhaustive=True,
+            downloader=make_downloader(download),
         )
         verdict = steps.check(selection, cells, servers, allows_unjudged=allow_unjudged)
     warn_about_unused_patterns(exclusions)

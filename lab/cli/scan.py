@@ -11,11 +11,14 @@ import typer
 from rich.text import Text
 
 from lab import __version__
+from lab.cli.input_options import DownloadOption, ExcludeOption, RenderOption, make_downloader
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption
 from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputReader, InputSelection
 from lab.tools.rules.versions import explain_unchecked
 
 if TYPE_CHECKING:
@@ -26,13 +29,6 @@ LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": 
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
 KubeconfigOption = Annotated[str | None, typer.Option("--kubeconfig", help="Path to the kubeconfig file.")]
 VersionOption = Annotated[str | None, typer.Option("--cluster-version", help="Your Kubernetes version, such as 1.36.")]
-RenderOption = Annotated[
-    bool, typer.Option("--render", help="Render charts and kustomizations with your helm and kubectl.")
-]
-ExcludeOption = Annotated[
-    list[str] | None,
-    typer.Option("--exclude", metavar="PATTERN", help="Leave out paths, with the syntax of .gitignore. Repeatable."),
-]
 Format = Literal["json", "yaml", "markdown", "sarif", "codequality"]
 
 
@@ -54,6 +50,7 @@ def scan(
     details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and all lists.")] = False,
     cluster_version: VersionOption = None,
     render: RenderOption = False,
+    download: DownloadOption = False,
     helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
     values: Annotated[
         list[str] | None,
@@ -84,7 +81,7 @@ def scan(
     reads_cluster = context is not None or kubeconfig is not None
     if promql:
         # The kubectl plugin always passes --live.
-        has_input = paths or render or helm or values or exclude
+        has_input = paths or render or download or helm or values or exclude
         if has_input or namespace or reads_cluster or cluster_version or output or as_json:
             raise UsageError("--promql only prints queries: use it alone")
         typer.echo(formats.PROMQL, nl=False)
@@ -103,7 +100,11 @@ def scan(
     if all_namespaces:
         namespace = None
     exclusions = Exclusions(exclude or (), [*(paths or ()), *(helm or ())])
-    scanner = Scan(namespace, templates, cluster_version, paths or (), render=render, exclusions=exclusions)
+    listing = Listing(paths or (), exclusions)
+    selection = InputSelection(
+        listing=listing, namespace=namespace, renders=render or download, downloader=make_downloader(download)
+    )
+    scanner = Scan(InputReader(selection), templates=templates, version=cluster_version)
     if helm:
         _add_charts(scanner, helm, values or ())
     if live:

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import setup
-from lab.cli.check import AllowUnjudgedOption
+from lab.cli.input_options import AllowUnjudgedOption, DownloadOption, ExcludeOption, RenderOption, make_downloader
 from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
-from lab.cli.scan import ExcludeOption, RenderOption
 from lab.terminal import console
 from lab.tools.tryout.request import TryFlags
 
@@ -39,6 +38,7 @@ def try_pod(
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
     ] = None,
     render: RenderOption = False,
+    download: DownloadOption = False,
     exclude: ExcludeOption = None,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
@@ -145,7 +145,8 @@ def try_pod(
         paths=paths,
         versions=versions,
         namespace=namespace,
-        render=render,
+        render=render or download,
+        downloader=make_downloader(download),
         exclude=exclude or (),
         gates=gate or (),
         results=results,

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderOption
+from lab.cli.input_options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from lab.cli.scan import ContextOption, KubeconfigOption
 from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
@@ -18,8 +19,11 @@ from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader
 from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
-from lab.tools.inputs.load import NO_PODS
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.common.unevaluated import describe_unevaluated
+from lab.tools.pods.load import NO_PODS
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputSelection
 from lab.tools.rules.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.tools.why import table
 from lab.tools.why.computing import assume_node, parse_minors
@@ -35,7 +39,7 @@ if TYPE_CHECKING:
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""
-OF_PODS = (UnevaluatedReason.ADMISSION, UnevaluatedReason.SCOPE)
+OF_PODS = (Gap.ADMISSION, Gap.SCOPE)
 
 
 def why(
@@ -52,6 +56,7 @@ def why(
     ] = None,
     details: Annotated[bool, typer.Option("--details", help="Show every cgroup tree and how it is computed.")] = False,
     render: RenderOption = False,
+    download: DownloadOption = False,
     exclude: ExcludeOption = None,
     live: Annotated[bool, typer.Option("--live", help="Read the pods of a cluster through kubectl.")] = False,
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
@@ -83,9 +88,9 @@ def why(
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
     if live:
-        if render or exclude:
-            flag = "--render" if render else "--exclude"
-            raise UsageError(f"{flag} reads files and --live reads a cluster: remove one of them")
+        for flag, value in {"--render": render, "--download": download, "--exclude": exclude}.items():
+            if value:
+                raise UsageError(f"{flag} reads files and --live reads a cluster: remove one of them")
         name = _select_live_name(paths, name)
         flags = [f"--as={user}"] if user else []
         cluster = ClusterReader(context, kubeconfig, namespace, flags=flags)
@@ -96,9 +101,13 @@ def why(
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
         exclusions = Exclusions(exclude or (), paths)
-        selection = select_from_files(
-            paths, namespace, name, render=render, minors=minors or CHECKED_MINORS, exclusions=exclusions
+        files = InputSelection(
+            listing=Listing(paths, exclusions),
+            namespace=namespace,
+            renders=render or download,
+            downloader=make_downloader(download),
         )
+        selection = select_from_files(files, name, minors or CHECKED_MINORS)
         accounting.warn_about_unused_patterns(exclusions)
     minors = minors or selection.minors or CHECKED_MINORS
     explainer = Explainer(minors, memory or selection.node_memory)
@@ -109,12 +118,12 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
-        accounting.show_problems(selection.walker.problems, details=details)
+        accounting.show_problems(selection.finder.problems, details=details)
     else:
         has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
     if caveat := explain_unchecked(minors):
         console.warn(caveat)
-    if has_errors or not all(problem.harmless for problem in selection.walker.problems):
+    if has_errors or not all(problem.harmless for problem in selection.finder.problems):
         return EXIT_USAGE
     if not selection.records:
         source = "cluster" if live else ", ".join(paths)
@@ -138,14 +147,14 @@ def _explain_empty(selection: PodSelection, filters: Mapping[str, str | None], *
     wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
     if wanted:
         return f"no pod with {wanted}"
-    if live or selection.walker.unevaluated or selection.walker.omissions.excluded:
+    if live or selection.finder.unevaluated or selection.finder.omissions.excluded:
         return "no pod to explain"
     return NO_PODS
 
 
-def _concerns(entry: Unevaluated, name: str | None) -> bool:
+def _concerns(entry: Unjudged, name: str | None) -> bool:
     """Return whether input that was not evaluated is about the named workload, or applies to its pods."""
-    if not name or entry.reason in OF_PODS:
+    if not name or entry.gap in OF_PODS:
         return True
     return entry.subject is not None and is_named(entry.subject, name)
 
@@ -165,9 +174,9 @@ def _show_text(
         has_errors = _show_trees(selection, records, explainer, report, details=details)
     else:
         has_errors = _show_table(records, explainer, live=live)
-    unevaluated = selection.walker.unevaluated
-    problems = selection.walker.problems
-    omissions = selection.walker.omissions
+    unevaluated = selection.finder.unevaluated
+    problems = selection.finder.problems
+    omissions = selection.finder.omissions
     if records and not details:
         if name:
             accounting.show_unevaluated(entry for entry in unevaluated if _concerns(entry, name))
@@ -252,15 +261,15 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
         return merge_encoded(encode_json(own), documents[record.case])
 
     # An entry that is no object, such as a chart, may contain the named workload.
-    unexplained = [entry for entry in selection.walker.unevaluated if not entry.subject or _concerns(entry, name)]
+    unexplained = [entry for entry in selection.finder.unevaluated if not entry.subject or _concerns(entry, name)]
     default_size = explainer.node_memory or DEFAULT_NODE_MEMORY
     console.show_json_lines(
         {
             "node_memory": sizes.pop() if len(sizes) == 1 else default_size,
             "unchecked_versions": list_unchecked(explainer.minors),
             "pods": map(encode_pod, selection.records),
-            "unexplained": (encode_json(entry.as_json()) for entry in unexplained),
-            **selection.walker.omissions.as_json(),
+            "unexplained": (encode_json(describe_unevaluated(entry)) for entry in unexplained),
+            **selection.finder.omissions.as_json(),
         }
     )
     return has_errors

@@ -126,6 +126,8 @@ class Item:
     source: str | None = None
     parent: Item | None = field(default=None, repr=False)
     parent_path: KeyPath = ()
+    key: str = ""
+    """Its source, kind, namespace and name, if an API server is to judge it."""
 
     @property
     def first_line(self) -> int | None:

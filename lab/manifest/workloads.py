@@ -69,6 +69,11 @@ class Workload:
     """The Kubernetes versions for which its chart renders it like this, unless that is all of them."""
 
     @property
+    def key(self) -> str:
+        """That of its owner, unless that lies within another object."""
+        return self.item.key if self.owner is self.item.value else ""
+
+    @property
     def location(self) -> tuple[str, int | None]:
         """The file and line of the spec. Finding the line parses the object again."""
         return self.item.file, self.item.line(self.path)
@@ -161,6 +166,13 @@ def get_mapping(value: Object, key: str) -> Object:
     """Return ``value[key]`` if it is a mapping, otherwise an empty one."""
     child = value.get(key)
     return child if isinstance(child, dict) else {}
+
+
+def get_name(obj: Object) -> str:
+    """Return the name of an object, or the prefix of a generated one. A wrong indentation can put anything there."""
+    metadata = get_mapping(obj, "metadata")
+    name = metadata.get("name") or metadata.get("generateName")
+    return str(name) if isinstance(name, str | int) else ""
 
 
 def list_mappings(value: Object, key: str) -> list[Object]:

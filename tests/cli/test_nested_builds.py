@@ -4,9 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
 from tests.cli.test_accounting import EMPTY_BLOCK, K, limits, pod, run, run_json, write
 from tests.cli.test_render import AFFECTED, folder, list_classes, needs_kubectl  # noqa: F401
+from tests.helpers.manifests import open_input
 
 pytestmark = needs_kubectl
 REMOTE = "resources: [team, 'https://files.invalid/a.yaml']"
@@ -63,7 +64,7 @@ def test_nothing_of_the_lab_reaches_a_pod_or_the_input(metadata, kept):
     write_nested("resources: [team]", pod(metadata=metadata, spec=EMPTY_BLOCK))
     before = {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
 
-    [workload] = Walker(["."], "try", render=True).stream()
+    [workload] = PodFinder(open_input(".", renders=True, is_exhaustive=True), "try").stream()
     assert workload.metadata == {"name": "web", "namespace": "x", **kept}
     assert workload.spec["resources"] == {}
     assert "lab-marker" not in run("scan . --render -o json")[1]

@@ -21,6 +21,7 @@ from lab.tools.why.inventory import Explainer
 from lab.tools.why.selection import select_from_files
 from tests.cli.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
 from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_kubectl  # noqa: F401
+from tests.helpers.manifests import open_input
 
 # ruff: noqa: F811
 HEALTHY = pod() + "    resources: {requests: {cpu: 1}}\n"
@@ -324,7 +325,9 @@ def test_an_unnamed_template_has_the_name_of_the_object_around_it():
 def test_a_narrow_table_names_the_chart_below_its_row(calls):
     for name in ("first", "second"):
         write(chart(f"charts-with-a-long-path/{name}", web=pod(f"release-name-{name}")))
-    rows = table.summarize_all(select_from_files(["."], None, None, render=True).records, Explainer((37,), None))
+    rows = table.summarize_all(
+        select_from_files(open_input(".", renders=True).selection, None, (37,)).records, Explainer((37,), None)
+    )
 
     header, _, row, location, *_ = table.format_table(rows, 80, has_files=True)
     assert header.split() == ["WORKLOAD", "REPLICAS", "CLASS", "REASON"]

@@ -616,7 +616,7 @@ def test_only_its_own_job_pod_clears_a_runner(cluster, name, code):
 
 
 def test_running_out_of_memory_is_an_input_error(run, monkeypatch):
-    monkeypatch.setattr("lab.tools.inputs.listing.read_text", lambda path: bytearray(2**60))
+    monkeypatch.setattr("lab.tools.reader.listing.read_text", lambda path: bytearray(2**60))
     code, _, err = run("x.yaml")
 
     assert (code, "out of memory" in err) == (2, True)

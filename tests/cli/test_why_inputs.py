@@ -17,7 +17,7 @@ from lab.tools.why.selection import select_from_files
 from lab.tools.why.terminal import show_caveats
 from tests.cli.test_why import limit_range, make, pod
 from tests.conftest import ROOT
-from tests.helpers.manifests import load_workloads
+from tests.helpers.manifests import load_workloads, open_input
 
 CHARTS = str(ROOT / "tests" / "data" / "charts.yaml")
 LIMITS = {"limits": {"cpu": 1, "memory": "1Gi"}}
@@ -116,7 +116,7 @@ def test_equal_replicas_share_a_row_and_a_computation(why, monkeypatch):
 @pytest.mark.parametrize("width", [80, 120])
 def test_the_table_fits_without_losing_text(monkeypatch, width):
     monkeypatch.chdir(ROOT)
-    records = select_from_files(["tests/data/charts.yaml"], None, None).records
+    records = select_from_files(open_input("tests/data/charts.yaml").selection, None, ()).records
     rows = table.summarize_all(records, inventory.Explainer((36, 37), None))
     narrow, wide = (list(table.format_table(rows, size, has_files=False)) for size in (width, 1000))
     assert max(map(len, narrow)) <= width
@@ -265,7 +265,9 @@ def test_the_class_stays_in_its_column_beside_long_names(tmp_path):
     write(
         tmp_path / "pods.yaml", *({"apiVersion": "v1", "kind": "Pod", "metadata": name, "spec": spec} for name in names)
     )
-    rows = table.summarize_all(select_from_files([str(tmp_path)], None, None).records, inventory.Explainer([37], None))
+    rows = table.summarize_all(
+        select_from_files(open_input(str(tmp_path)).selection, None, ()).records, inventory.Explainer([37], None)
+    )
 
     header, *lines = table.format_table(rows, 80, has_files=False)
 

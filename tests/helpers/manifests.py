@@ -1,21 +1,28 @@
 """Load workloads as `lab try` does."""
 
 from lab.manifest.read import Item, read
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Source, Walker
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import collect_workloads
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputReader, InputSelection, InputText
+
+
+def open_input(*paths, exclude=(), **options):
+    return InputReader(InputSelection(listing=Listing(list(map(str, paths)), Exclusions(exclude)), **options))
 
 
 def load_workloads(path, extra_kinds=(), namespace=None):
-    walker = Walker([path], "try", namespace, extra_kinds)
-    return collect_workloads(walker, walker.stream(), path)
+    finder = PodFinder(open_input(path, namespace=namespace, is_exhaustive=True), "try", extra_kinds)
+    return collect_workloads(finder, finder.stream(), path)
 
 
 def parse_workloads(text, file):
-    walker = Walker()
+    finder = PodFinder()
     workloads = []
     for entry in read(text, file):
         if isinstance(entry, Item):
-            workloads += walker.split(entry)
+            workloads += finder.split(entry)
         else:
-            walker.add_error(entry, Source(text, file))
-    return collect_workloads(walker, workloads, file)
+            finder.add_error(entry, InputText(text, file))
+    return collect_workloads(finder, workloads, file)

@@ -15,13 +15,11 @@ from lab.stages.common import admission
 from lab.stages.common.quota_trial import sort_by_turn
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
-from lab.tools.check.reading import Selection, read_input
 from lab.tools.check.submitting import submit
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.inputs.listing import Listing
+from lab.tools.reader.file_parts import read_parts
 from lab.tools.tryout import adhoc
 from lab.tools.tryout.judged import VersionAnswers
-from tests.helpers.manifests import parse_workloads
+from tests.helpers.manifests import load_workloads, open_input, parse_workloads
 from tests.rules.test_api_servers import CELLS, select_servers, server  # noqa: F401
 
 UNGATED = [cell for cell in CELLS if len(cell) == 1]
@@ -138,16 +136,17 @@ def test_a_number_that_json_lacks_is_refused_as_by_kubectl(server, tmp_path, spe
 def check_objects(api_server, folder, text):
     """Return the answers of the check that precedes the pods."""
     (folder / "input.yaml").write_text(text)
-    source = read_input(Selection(listing=Listing([str(folder / "input.yaml")], Exclusions())), lambda: "kubectl")
+    source = read_parts(open_input(folder / "input.yaml", is_exhaustive=True))
     submissions = plan_questions(source).submissions
-    return VersionAnswers(submissions, submit(api_server.kubectl, Discovery.read(api_server.kubectl), submissions))
+    return VersionAnswers(submit(api_server.kubectl, Discovery.read(api_server.kubectl), submissions))
 
 
 def admit(api_server, folder, objects, hard):
     """Submit workloads under a quota in a new namespace. Return the rejection and the admitted pods of each."""
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "budget"}, "spec": {"hard": hard}}
     text = yaml.safe_dump_all([quota, *objects])
-    workloads = parse_workloads(text, "input")
+    (folder / "input.yaml").write_text(text)
+    workloads = load_workloads(str(folder / "input.yaml"))
     experiment = adhoc.build_experiment(workloads, folder)
     check_objects(api_server, folder, text).hand_over(api_server.cell, experiment, workloads)
     namespace = re.sub("[^a-z0-9]", "", folder.name)

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Iterator
 
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
-from lab.tools.check.parts import Gap
-from lab.tools.check.results import Result
 from lab.tools.check.verdict import Verdict
 from lab.tools.check.wording import RENDERERS, WORDS
+from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from lab.tools.reader.walk import STDIN
 
-_RENDERED_NOUNS = ("Helm chart", "kustomization", "Helm release", "source")
+_RENDERED_NOUNS = (CHART, KUSTOMIZATION, "Helm release", "source")
 _FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)
 _DOWNLOADS = {Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY}
 
@@ -40,21 +40,20 @@ def _list_grounds(verdict: Verdict) -> Iterator[str]:
         yield f"{number} {singular if number == 1 else plural}"
     if coverage.one_sided:
         yield f"{coverage.one_sided} rendered for only some versions"
-    others = [result for result in verdict.results if result.gap not in (None, Gap.EMPTY) and not result.part.is_object]
-    if unrendered := [result for result in others if result.part.noun in _RENDERED_NOUNS]:
-        is_piped = all(result.part.file == "<stdin>" for result in unrendered)
+    others = [part for part in verdict.unjudged if part.gap is not Gap.EMPTY and part.noun != "object"]
+    if unrendered := [part for part in others if part.noun in _RENDERED_NOUNS]:
+        is_piped = all(part.file == STDIN for part in unrendered)
         yield f"{count_nouns(unrendered)} {'left to the pipe to render' if is_piped else 'not rendered'}"
-    if nouns := count_nouns(result for result in others if result.part.noun not in _RENDERED_NOUNS):
+    if nouns := count_nouns(part for part in others if part.noun not in _RENDERED_NOUNS):
         yield f"{nouns} not judged"
     if verdict.judged and not any(result.part.group_kind == ("", "Pod") for result in verdict.judged):
         yield "no pod was judged"
 
 
-def count_nouns(members: Iterable[Result]) -> str:
+def count_nouns(parts: Iterable[Unjudged]) -> str:
     """Return a phrase such as ``2 Helm charts and 1 file``."""
-    parts = [result.part for result in members]
     # A file can have several errors.
-    distinct = {(part.noun, part.key if part.title else part.file): part.noun for part in parts}
+    distinct = {(part.noun, index if part.title else part.file): part.noun for index, part in enumerate(parts)}
     counts = [count(total, noun) for noun, total in Counter(distinct.values()).items()]
     return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
 
@@ -66,7 +65,7 @@ def advise(verdict: Verdict, program: str) -> str:
     if verdict.unanswered:
         return "The error above has the cause."
     if fault := next((gap for gap in _FAULTS if gap in gaps), None):
-        return f"{gaps[fault][0].detail}: {WORDS[fault].advise(program)}"
+        return f"{gaps[fault][0].error}: {WORDS[fault].advise(program)}"
     if verdict.list_harms():
         return "Correct that before the upgrade." if len(verdict.versions) > 1 else "Correct what is rejected."
     if not verdict.judged:
@@ -81,7 +80,7 @@ def advise(verdict: Verdict, program: str) -> str:
 
 def name_renderers(verdict: Verdict, program: str) -> str:
     """Return a sentence with the pipe that renders what Flux or Argo CD deploys, unless the input is a pipe."""
-    deployed = [result.part for result in verdict.results if result.gap in (Gap.RELEASE, Gap.GIT_SOURCE)]
-    groups = {part.group_kind[0] for part in deployed if part.file != "<stdin>"}
+    deployed = [part for part in verdict.unjudged if part.gap in (Gap.RELEASE, Gap.GIT_SOURCE)]
+    groups = {part.group for part in deployed if part.file != STDIN}
     pipes = [pipe for ending, pipe in RENDERERS.items() if any(group.endswith(ending) for group in groups)]
     return f"For the releases and sources: {'; '.join(pipes).format(program=program)}" if pipes else ""

@@ -17,6 +17,7 @@ from lab.report.changes.entries import Entry, group_changes
 from lab.report.quantities import Quantity
 from lab.tools.check.answers import Answer
 from lab.tools.check.results import Result, list_new_causes
+from lab.tools.check.subjects import build_subject
 
 STAGE = "objects"
 _NOTHING = Answer()
@@ -58,7 +59,7 @@ def _list_changes(result: Result, old: Answer, new: Answer) -> Iterator[Change]:
     yield from _describe_causes(result, old, new, added, Direction.WORSE)
     if not new.causes:
         yield from _describe_causes(result, old, new, old.causes, Direction.BETTER)
-    is_comparable = not (result.part.owner or result.is_rendered_differently or old.causes or new.causes)
+    is_comparable = result.is_object and not (result.is_rendered_differently or old.causes or new.causes)
     if not (old.stored and new.stored):
         objects: list[JSON] = [{}, {}]
     elif is_comparable:
@@ -90,7 +91,7 @@ def _compare_stored(result: Result, warnings: Sequence[Sequence[str]], objects: 
         content = {"rejection": None, "warnings": sorted(own_warnings), "object": obj}
         sides.append(documents.Answers({request: documents.Answer(content, "")}, (), {}))
     for difference in compare_answers(sides[0], sides[1]):
-        yield from split_quantity(Quantity.from_answer(difference, STAGE, result.part.subject), "")
+        yield from split_quantity(Quantity.from_answer(difference, STAGE, build_subject(result.part)), "")
 
 
 def _describe_causes(
@@ -106,7 +107,7 @@ def _describe_causes(
             direction=direction,
             file="",
         )
-        quantity = Quantity.from_answer(difference, STAGE, result.part.subject)
+        quantity = Quantity.from_answer(difference, STAGE, build_subject(result.part))
         steps = parse_path(cause.field)
         is_about_value = steps and cause.text.startswith(cause.field)
         yield Change(

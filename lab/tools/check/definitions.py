@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON
 from lab.manifest.workloads import Object, get_mapping, list_mappings
-from lab.tools.check.parts import Part, Role
 from lab.tools.check.preparing import is_export
+from lab.tools.reader.parts import ObjectPart, Part, Role
 
 GROUP_KIND = ("apiextensions.k8s.io", "CustomResourceDefinition")
 
@@ -32,7 +32,7 @@ class Definition:
     spec: Object = field(repr=False)
     """Without its conversion webhook, which the server would call."""
     prefix: str = ""
-    copies: list[Part] = field(default_factory=list, repr=False)
+    copies: list[ObjectPart] = field(default_factory=list, repr=False)
 
     @property
     def name(self) -> str:
@@ -55,12 +55,12 @@ def list_definitions(parts: Iterable[Part]) -> list[Definition]:
     """Return the distinct definitions among some parts."""
     by_name: dict[tuple[str, str], list[Definition]] = {}
     for part in parts:
-        if part.is_object and part.gap is None and part.group_kind == GROUP_KIND:
+        if isinstance(part, ObjectPart) and part.gap is None and part.group_kind == GROUP_KIND:
             _add_copy(part, by_name)
     return [definition for definitions in by_name.values() for definition in definitions]
 
 
-def _add_copy(part: Part, by_name: dict[tuple[str, str], list[Definition]]) -> None:
+def _add_copy(part: ObjectPart, by_name: dict[tuple[str, str], list[Definition]]) -> None:
     spec = {key: value for key, value in get_mapping(part.value, "spec").items() if key != "conversion"}
     names = get_mapping(spec, "names")
     if not (spec.get("group") and names.get("kind") and names.get("plural")):
@@ -93,7 +93,7 @@ class Definitions:
     def __init__(self, parts: Iterable[Part]) -> None:
         self._by_kind = group_pairs(((entry.group, entry.kind), entry) for entry in list_definitions(parts))
 
-    def choose(self, resource: Part) -> tuple[Definition, ...]:
+    def choose(self, resource: ObjectPart) -> tuple[Definition, ...]:
         """Return the nearest definitions of a resource's kind. An export never displaces one that would replace it."""
         candidates = self._by_kind.get(resource.group_kind, [])
         if len(candidates) < 2:
@@ -105,15 +105,13 @@ class Definitions:
         return tuple(own if is_replaced else dict.fromkeys([*own, *nearest]))
 
 
-def _select_nearest(definitions: Sequence[Definition], resource: Part) -> list[Definition]:
+def _select_nearest(definitions: Sequence[Definition], resource: ObjectPart) -> list[Definition]:
     ranks = {entry: max(rank_nearness(copy, resource) for copy in entry.copies) for entry in definitions}
     return [entry for entry in definitions if ranks[entry] == max(ranks.values())]
 
 
-def rank_nearness(part: Part, other: Part) -> tuple[bool, int, bool, bool, bool]:
+def rank_nearness(part: ObjectPart, other: ObjectPart) -> tuple[bool, int, bool, bool, bool]:
     """Return a key by which the part that is most likely deployed with another one is the greatest."""
-    assert part.unit is not None
-    assert other.unit is not None
     folders = [os.path.abspath(unit.folder) for unit in (part.unit, other.unit)]
     shared = len(os.path.commonpath(folders).rstrip(os.sep).split(os.sep))
-    return part.unit == other.unit, shared, folders[0] == folders[1], part.role is Role.DEPLOYED, not part.values
+    return part.unit == other.unit, shared, folders[0] == folders[1], part.role is Role.DEPLOYED, not part.unit.values

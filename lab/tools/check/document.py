@@ -9,10 +9,11 @@ from lab.report.changes.wording import choose_example, write_title
 from lab.report.quantities import format_points
 from lab.report.subjects import Subject
 from lab.tools.check.answers import Answer
-from lab.tools.check.parts import Gap, Part
 from lab.tools.check.results import Result
 from lab.tools.check.verdict import Verdict
 from lab.tools.check.wording import WORDS
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.reader.parts import ObjectPart
 
 _RELEASED_GAPS = {
     Gap.REMOTE_BASE: Gap.BUILD_FAILED,
@@ -27,8 +28,8 @@ def build_document(verdict: Verdict) -> JSON:
     entries = []
     for comparison in verdict.comparisons:
         entries += [describe_entry(entry, comparison.before, comparison.now) for entry in comparison.entries]
-    judged = [result for result in verdict.results if result.gap is None]
-    objects = [result for result in judged if result.part.is_object]
+    judged = verdict.judged
+    objects = [result for result in judged if result.is_object]
     coverage = verdict.measure_coverage()
     return {
         "passed": not verdict.exit_code,
@@ -37,10 +38,10 @@ def build_document(verdict: Verdict) -> JSON:
         "unanswered": [cell.label for cell in verdict.unanswered],
         "coverage": {"objects": coverage.total, "compared": coverage.compared},
         "entries": entries,
-        "not_judged": [_describe_gap(result, verdict) for result in verdict.results if result.gap],
+        "not_judged": [_describe_gap(part, verdict) for part in verdict.unjudged],
         "not_compared": [_describe_one_sided(own) for own in objects if len(own.answers) < len(verdict.versions)],
         "objects": list(map(_describe_answers, objects)),
-        "pods": [_describe_answers(result) for result in judged if result.part.owner],
+        "pods": [_describe_answers(result) for result in judged if not result.is_object],
     }
 
 
@@ -74,23 +75,22 @@ def _describe_change(change: Change, *, has_before: bool) -> JSON:
     }
 
 
-def _describe_part(part: Part) -> JSON:
+def _describe_part(part: ObjectPart) -> JSON:
+    place = {"file": part.item.file, "line": part.line}
+    return {"name": part.title, **place, "values": part.unit.values or None, "overlay": part.unit.overlay}
+
+
+def _describe_gap(part: Unjudged, verdict: Verdict) -> JSON:
     return {
         "name": part.title or part.noun,
         "file": part.file,
         "line": part.line,
         "values": part.values or None,
         "overlay": part.overlay,
-    }
-
-
-def _describe_gap(result: Result, verdict: Verdict) -> JSON:
-    assert result.gap is not None
-    return _describe_part(result.part) | {
-        "gap": _RELEASED_GAPS.get(result.gap, result.gap).name.lower(),
-        "reason": WORDS[result.gap].reason,
-        "error": result.detail or None,
-        "fails": verdict.is_failure(result.gap),
+        "gap": _RELEASED_GAPS.get(part.gap, part.gap).name.lower(),
+        "reason": WORDS[part.gap].reason,
+        "error": part.error or None,
+        "fails": verdict.is_failure(part.gap),
     }
 
 

@@ -9,10 +9,10 @@ from lab.report.changes.layout import Line
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.tools.check.closing import count_nouns
-from lab.tools.check.parts import Gap
-from lab.tools.check.results import Result
+from lab.tools.check.subjects import qualify
 from lab.tools.check.verdict import Verdict
 from lab.tools.check.wording import WORDS
+from lab.tools.common.gaps import Gap, Unjudged
 
 MAX_NAMED = 3
 MAX_LISTED = 10
@@ -41,10 +41,10 @@ def list_gaps(verdict: Verdict, program: str, gate: str, *, is_terse: bool = Fal
         yield Line(f"For other reasons: {count_nouns(member for gap in folded for member in others[gap])}.", 1)
 
 
-def _list_whole(groups: Mapping[Gap, Sequence[Result]], program: str) -> Iterator[Line]:
+def _list_whole(groups: Mapping[Gap, Sequence[Unjudged]], program: str) -> Iterator[Line]:
     for gap, members in groups.items():
         yield Line(f"Because {_explain(gap, program)}", 1)
-        yield from (Line(_describe(member), 2) for member in members)
+        yield from (Line(describe_unjudged(member), 2) for member in members)
 
 
 def _explain(gap: Gap, program: str) -> str:
@@ -52,15 +52,16 @@ def _explain(gap: Gap, program: str) -> str:
     return f"{WORDS[gap].reason}. {advice[:1].upper()}{advice[1:]}".rstrip()
 
 
-def _describe(result: Result) -> str:
-    part = result.part
-    place = f"{part.file}:{part.line}" if part.line and not part.title else part.subject.cite()
-    return f"{place}: {result.detail}" if result.detail else place
+def describe_unjudged(part: Unjudged) -> str:
+    """Return the name, the place and the error of a part."""
+    place = f"{part.file}:{part.line}" if part.line else part.file
+    name = f"{qualify(part.title, part.file, part.values, part.overlay)} ({place})" if part.title else place
+    return f"{name}: {part.error}" if part.error else name
 
 
-def _name_briefly(gap: Gap, members: Sequence[Result]) -> str:
+def _name_briefly(gap: Gap, members: Sequence[Unjudged]) -> str:
     if gap is Gap.NO_DEFINITION:
-        kinds = Counter(result.part.value["kind"] for result in members)
+        kinds = Counter(part.subject.kind for part in members if part.subject)
         return f"{count_nouns(members)} ({join_names([kind for kind, _ in kinds.most_common()], MAX_NAMED)})"
-    files = sorted((result.part.file for result in members), key=len)
+    files = sorted((part.file for part in members), key=len)
     return f"{count_nouns(members)} ({join_names(files, MAX_NAMED if gap.fails() else 1)})"

@@ -7,17 +7,18 @@ from dataclasses import replace
 from typing import Any
 
 from lab.manifest.workloads import get_mapping
-from lab.tools.check.parts import Gap, Part
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.gitops.repositories import Repositories, is_customized
+from lab.tools.reader.parts import ObjectPart
 
 _RELEASES = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("helm.cattle.io", "HelmChart"))
 _APPLICATIONS = (("argoproj.io", "Application"), ("argoproj.io", "ApplicationSet"))
 _FLUX_KUSTOMIZATION = ("kustomize.toolkit.fluxcd.io", "Kustomization")
 
 
-def list_gaps(parts: Sequence[Part], paths: Sequence[str]) -> Iterator[Part]:
+def list_gaps(parts: Sequence[ObjectPart], paths: Sequence[str]) -> Iterator[Unjudged]:
     """Yield a part for each Helm release, and for each source that is not a directory of the input as it is written."""
-    objects = [part for part in parts if part.is_object and part.gap is None]
+    objects = [part for part in parts if part.gap is None]
     repositories = Repositories(paths)
     for part in objects:
         if part.value["kind"] == "GitRepository":
@@ -25,9 +26,9 @@ def list_gaps(parts: Sequence[Part], paths: Sequence[str]) -> Iterator[Part]:
     for part in objects:
         is_application = part.group_kind in _APPLICATIONS
         if part.group_kind in _RELEASES or (is_application and _names_chart(get_mapping(part.value, "spec"))):
-            yield replace(part.derive("Helm release"), gap=Gap.RELEASE)
+            yield replace(part.leave_unjudged(Gap.RELEASE), noun="Helm release")
         elif (is_application or part.group_kind == _FLUX_KUSTOMIZATION) and not _is_covered(part, repositories):
-            yield replace(part.derive("source"), gap=Gap.GIT_SOURCE)
+            yield replace(part.leave_unjudged(Gap.GIT_SOURCE), noun="source")
 
 
 def _names_chart(node: Any) -> bool:
@@ -36,8 +37,8 @@ def _names_chart(node: Any) -> bool:
     return isinstance(node, list) and any(map(_names_chart, node))
 
 
-def _is_covered(part: Part, repositories: Repositories) -> bool:
-    for source in repositories.add_sources(part.value, part.file):
-        if not repositories.is_in_input(source, part.file) or is_customized(source, part.file):
+def _is_covered(part: ObjectPart, repositories: Repositories) -> bool:
+    for source in repositories.add_sources(part.value, part.item.file):
+        if not repositories.is_in_input(source, part.item.file) or is_customized(source, part.item.file):
             return False
     return True

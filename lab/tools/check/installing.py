@@ -6,20 +6,18 @@ namespaces of the input stay free for the pods of `lab try`. Nothing that is cre
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from http import HTTPStatus
 
-from lab.core.model import JSON, CommandError, UsageError, sha256_text
+from lab.core.model import JSON, CommandError, UsageError
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.replies import Reply
-from lab.manifest.workloads import Object, get_mapping
+from lab.manifest.workloads import Object, get_mapping, get_name
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.check.definitions import Definition
 from lab.tools.check.discovery import SERVED_S, Discovery
-from lab.tools.check.parts import get_name
 from lab.tools.check.planning import Submission
 from lab.tools.check.preparing import build_object, build_request, list_stand_ins
 from lab.tools.check.scopes import Scope
@@ -36,34 +34,23 @@ class Installation:
     def __init__(self, kubectl: Kubectl, discovery: Discovery) -> None:
         self._kubectl = kubectl
         self._discovery = discovery
-        self._namespaces: dict[int, str] = {}
         self._created: set[tuple[str, str, str]] = set()
-
-    def get_namespace(self, scope: Scope) -> str:
-        """Return the namespace of a scope that :meth:`add_scopes` has created."""
-        return self._namespaces[id(scope)]
 
     def add_scopes(self, submissions: Iterable[Submission]) -> None:
         """Create the namespace of each scope, with its labels and LimitRanges."""
-        for entry in submissions:
-            scope = entry.scope
-            if id(scope) in self._namespaces:
-                continue
-            specs = [limit_range.get("spec") for limit_range in scope.limit_ranges]
-            digest = sha256_text(json.dumps([scope.labels, specs], default=str))
-            name = self._namespaces[id(scope)] = f"lab-check-{digest[:12]}"
+        for name, scope in {entry.scope.namespace: entry.scope for entry in submissions}.items():
             namespace = build_object("v1", "Namespace", name)
             # The Namespace of the input is rejected for such labels too. Its objects are still judged.
             if not self._create({**namespace, "metadata": {"name": name, "labels": scope.labels}}):
                 self._create(namespace)
-            for number, spec in enumerate(specs):
-                self._create(build_object("v1", "LimitRange", f"limits-{number}", spec=spec), name)
+            for number, limit_range in enumerate(scope.limit_ranges):
+                self._create(build_object("v1", "LimitRange", f"limits-{number}", spec=limit_range.get("spec")), name)
 
     def add_references(self, submissions: Iterable[Submission]) -> None:
         """Create the ServiceAccounts and classes that pods name: those of the input, or else stand-ins."""
         priority_classes = {}
         for entry in submissions:
-            namespace = self.get_namespace(entry.scope)
+            namespace = entry.scope.namespace
             for stand_in in list_stand_ins(entry.obj):
                 is_created = any(self._create(obj, namespace) for obj in _list_choices(stand_in, entry.scope))
                 if is_created and stand_in["kind"] == "PriorityClass":
@@ -122,7 +109,7 @@ class Installation:
 
 
 def _list_choices(stand_in: JSON, scope: Scope) -> Iterator[Object]:
-    """A default PriorityClass would reach the pods of every other scope."""
+    """Yield the input's class of this name, and then the stand-in. As a default, it would reach every other scope."""
     for obj in scope.classes:
         if (obj["kind"], get_name(obj)) == (stand_in["kind"], get_name(stand_in)):
             yield {key: value for key, value in obj.items() if key != "globalDefault"}

@@ -21,6 +21,7 @@ from lab.tools.check.comparing import Comparison
 from lab.tools.check.definitions import list_definitions
 from lab.tools.check.gap_list import MAX_NAMED, list_gaps
 from lab.tools.check.results import Result, list_new_causes
+from lab.tools.check.subjects import build_subject
 from lab.tools.check.verdict import Verdict
 from lab.tools.common.exclusions import Exclusions
 
@@ -72,7 +73,7 @@ def _count_classes(verdict: Verdict) -> str:
 def write_heading(comparison: Comparison, verdict: Verdict) -> str:
     """Return the sentence that sums up a comparison."""
     cells = {cell for cell in (comparison.before, comparison.now) if cell}
-    judged = [result for result in verdict.results if result.gap is None and result.part.is_object]
+    judged = [result for result in verdict.results if result.gap is None and result.is_object]
     compared = sum(cells <= result.answers.keys() for result in judged)
     objects = count(compared, "object")
     if comparison.before is None:
@@ -132,7 +133,7 @@ def _list_standing(entries: Sequence[Entry], most: int) -> Iterator[Line]:
 
 def list_remarks(verdict: Verdict, exclusions: Exclusions) -> Iterator[str]:
     """Yield sentences about what the answer means, and what it has not seen."""
-    judged = [result for result in verdict.judged if result.part.is_object]
+    judged = [result for result in verdict.judged if result.is_object]
     pairs = [pair for result in judged for pair in pairwise(result.answers.values())]
     if any(cause.type == NOT_SERVED for pair in pairs for cause in list_new_causes(*pair)):
         yield ABOUT_REMOVALS
@@ -152,5 +153,5 @@ def list_remarks(verdict: Verdict, exclusions: Exclusions) -> Iterator[str]:
 
 
 def _cite(members: Sequence[Result]) -> str:
-    names = [result.part.subject.cite() for result in members]
+    names = [build_subject(result.part).cite() for result in members]
     return join_names(names, len(names) if console.is_verbose() else MAX_NAMED)

@@ -6,17 +6,17 @@ from collections.abc import Hashable, Mapping, Sequence
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
-from lab.tools.check.parts import Part
+from lab.tools.reader.parts import ObjectPart
 
 
-def pair_parts(by_version: Mapping[Cell, Sequence[Part]]) -> list[dict[Cell, Part]]:
+def pair_parts(by_version: Mapping[Cell, Sequence[ObjectPart]]) -> list[dict[Cell, ObjectPart]]:
     """Return the copies of each part, in the order of the input.
 
     Parts are paired by their keys. A generated name differs in each rendering, but its length does not. So the objects
     of a template that remain are paired if they have the same kind and the same size.
     """
-    groups: list[dict[Cell, Part]] = []
-    previous: dict[str, dict[Cell, Part]] = {}
+    groups: list[dict[Cell, ObjectPart]] = []
+    previous: dict[str, dict[Cell, ObjectPart]] = {}
     for cell, parts in by_version.items():
         keys = {part.key for part in parts}
         left = [key for key in previous if key not in keys]
@@ -31,5 +31,5 @@ def pair_parts(by_version: Mapping[Cell, Sequence[Part]]) -> list[dict[Cell, Par
     return groups
 
 
-def _measure(part: Part) -> Hashable:
-    return part.source, part.noun, part.group_kind, len(part.title), len(repr(part.value))
+def _measure(part: ObjectPart) -> Hashable:
+    return part.unit.name, part.item.file, part.noun, part.group_kind, len(part.title), len(repr(part.value))

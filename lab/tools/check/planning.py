@@ -6,13 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.manifest.workloads import Object
-from lab.tools.check import gitops
 from lab.tools.check.definitions import Definition, Definitions
-from lab.tools.check.parts import Part
 from lab.tools.check.pods import derive_pods
-from lab.tools.check.reading import Input
-from lab.tools.check.rendering import Rendering
 from lab.tools.check.scopes import Scope, ScopeIndex
+from lab.tools.reader.file_parts import InputParts
+from lab.tools.reader.parts import ObjectPart
+from lab.tools.reader.rendering import ChartRendering
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,18 +28,20 @@ class Submission:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Questions:
-    """All parts as one version sees them, and the submissions among them."""
+    """All objects and pods as one version sees them, and the submissions among them."""
 
-    parts: Sequence[Part]
-    renderings: Sequence[Rendering]
+    source: InputParts
+    parts: Sequence[ObjectPart]
+    renderings: Sequence[ChartRendering]
     submissions: Sequence[Submission]
     definitions: Definitions
 
 
-def plan_questions(source: Input, renderings: Sequence[Rendering] = ()) -> Questions:
+def plan_questions(source: InputParts, renderings: Sequence[ChartRendering] = ()) -> Questions:
     """Return the questions about an input whose charts have these renderings."""
-    objects = [*source.parts, *(part for rendering in renderings for part in rendering.parts)]
-    parts = [*objects, *derive_pods(objects), *gitops.list_gaps(objects, source.selection.listing.paths)]
+    read = [*source.parts, *(part for rendering in renderings for part in rendering.parts)]
+    objects = [part for part in read if isinstance(part, ObjectPart)]
+    parts = [*objects, *derive_pods(objects)]
     scopes = ScopeIndex(source, objects)
     definitions = Definitions(objects)
     submissions = []
@@ -54,4 +55,6 @@ def plan_questions(source: Input, renderings: Sequence[Rendering] = ()) -> Quest
                 definitions=definitions.choose(part),
             )
             submissions.append(submission)
-    return Questions(parts=parts, renderings=renderings, submissions=submissions, definitions=definitions)
+    return Questions(
+        source=source, parts=parts, renderings=renderings, submissions=submissions, definitions=definitions
+    )

@@ -1,4 +1,4 @@
-"""One result for each part of the input. The text, the JSON and the exit code are functions of their list."""
+"""One result for each object and pod of the input. The text, the JSON and the exit code are functions of these."""
 
 from __future__ import annotations
 
@@ -6,17 +6,19 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from itertools import pairwise
+from itertools import chain, pairwise
 
 from lab.core.model import Cell
 from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
 from lab.manifest.workloads import get_mapping
-from lab.tools.check import rendering
+from lab.tools.check import gitops, rendering
 from lab.tools.check.answers import Answer, Outcome
 from lab.tools.check.pairing import pair_parts
-from lab.tools.check.parts import Gap, Part, Role
 from lab.tools.check.planning import Questions
+from lab.tools.check.subjects import build_subject
 from lab.tools.common.fragments import is_patch_file
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.reader.parts import ObjectPart, PodPart, Role
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,13 +33,17 @@ class Exchange:
 class Result:
     """A part with the answer of each version that has it, oldest first, or with the ``gap`` that kept it from one."""
 
-    part: Part
+    part: ObjectPart
     """As the last of those versions has it."""
     answers: Mapping[Cell, Answer] = field(default_factory=dict)
     gap: Gap | None = None
-    detail: str = ""
     is_rendered_differently: bool = False
     """If so, the differences between the stored objects are the chart's."""
+
+    @property
+    def is_object(self) -> bool:
+        """Whether it counts among the objects of the input, which the pod of a workload does not."""
+        return not isinstance(self.part, PodPart)
 
 
 def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
@@ -47,9 +53,20 @@ def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
     results = {part.key: result for parts, result in judged for part in parts.values()}
     kept = [result for parts, result in judged if not _is_repetition(parts, results)]
     # A workload that only repeats another one still decides about its pod.
-    kept = [own for result in kept for own in _separate_from_owner(result, results)]
+    return [own for result in kept for own in _separate_from_owner(result, results)]
+
+
+def list_unjudged(results: Sequence[Result], exchanges: Mapping[Cell, Exchange]) -> list[Unjudged]:
+    """Return all that has no verdict: objects, files, kustomizations, charts, and what controllers deploy."""
+    *_, last = (exchange.questions for exchange in exchanges.values())
     renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
-    return [*kept, *map(_leave_unjudged, rendering.list_gaps(renderings))]
+    rendered = [part for own in chain.from_iterable(renderings.values()) for part in own.parts]
+    return [
+        *(result.part.leave_unjudged(result.gap, _explain(result, last)) for result in results if result.gap),
+        *dict.fromkeys(part for part in (*last.source.parts, *rendered) if isinstance(part, Unjudged)),
+        *gitops.list_gaps([result.part for result in results], last.source.selection.listing.paths),
+        *rendering.list_gaps(renderings),
+    ]
 
 
 def list_new_causes(old: Answer | None, new: Answer) -> list[Cause]:
@@ -77,25 +94,17 @@ def _has_same_subject(old: Cause, new: Cause) -> bool:
     return re.fullmatch(pattern, longer) is not None
 
 
-def _leave_unjudged(part: Part) -> Result:
-    return Result(part=part, gap=part.gap, detail=part.detail)
-
-
-def _judge(parts: Mapping[Cell, Part], exchanges: Mapping[Cell, Exchange]) -> Result:
+def _judge(parts: Mapping[Cell, ObjectPart], exchanges: Mapping[Cell, Exchange]) -> Result:
     *_, part = parts.values()
     answers = {cell: exchanges[cell].answers[own.key] for cell, own in parts.items() if own.gap is None}
     if part.gap:
-        return _leave_unjudged(part)
-    is_different = any(own.item is not part.item and own.value != part.value for own in parts.values())
-    result = Result(part=part, answers=answers, is_rendered_differently=is_different)
+        return Result(part=part, gap=part.gap)
+    is_different = any(own.value is not part.value and own.value != part.value for own in parts.values())
     gap = _find_gap(part, answers, list(exchanges))
-    if gap is None:
-        return result
-    *_, cell = parts
-    return replace(result, gap=gap, detail=_explain(gap, result, exchanges[cell].questions))
+    return Result(part=part, answers=answers, gap=gap, is_rendered_differently=is_different)
 
 
-def _find_gap(part: Part, answers: Mapping[Cell, Answer], cells: Sequence[Cell]) -> Gap | None:
+def _find_gap(part: ObjectPart, answers: Mapping[Cell, Answer], cells: Sequence[Cell]) -> Gap | None:
     """Return why the answers are no verdict, which a new rejection always is."""
     outcomes = {answer.outcome for answer in answers.values()}
     is_validated = bool(outcomes & {Outcome.JUDGED, Outcome.AMBIGUOUS})
@@ -111,7 +120,7 @@ def _find_gap(part: Part, answers: Mapping[Cell, Answer], cells: Sequence[Cell])
         return Gap.TOOL_SETTINGS if all(answer.status is None for answer in answers.values()) else Gap.NOT_VALIDATED
     if outcomes == {Outcome.UNDEFINED}:
         return Gap.NO_DEFINITION
-    is_patch = all(map(_is_incomplete, answers.values())) if is_validated else is_patch_file(part.file)
+    is_patch = all(map(_is_incomplete, answers.values())) if is_validated else is_patch_file(part.item.file)
     if part.role is Role.MAYBE_PATCH and is_patch:
         return Gap.PATCH
     if part.role is Role.BASE and cells[0] in answers and all(answer.causes for answer in answers.values()):
@@ -126,16 +135,17 @@ def _is_incomplete(answer: Answer) -> bool:
     return any(cause.type == REQUIRED for cause in answer.causes)
 
 
-def _explain(gap: Gap, result: Result, questions: Questions) -> str:
+def _explain(result: Result, questions: Questions) -> str:
+    gap = result.gap
     if gap is Gap.DEFINITION_CONFLICT:
-        places = [entry.copies[0].subject.cite() for entry in questions.definitions.choose(result.part)]
+        places = [build_subject(entry.copies[0]).cite() for entry in questions.definitions.choose(result.part)]
         return " or ".join(places)
     if gap is Gap.NO_VERDICT:
         cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is Outcome.FAILED)
         return f"{cell.label}: {_join(answer.causes)}"
-    *_, last = result.answers.values()
     if gap not in (Gap.NOT_VALIDATED, Gap.INCOMPLETE_BASE):
         return ""
+    *_, last = result.answers.values()
     has_variable = last.status == HTTPStatus.BAD_REQUEST and "${" in str(result.part.value)
     return f"{_join(last.causes)}; substitute its variables first" if has_variable else _join(last.causes)
 
@@ -144,7 +154,7 @@ def _join(causes: Iterable[Cause]) -> str:
     return "; ".join(cause.text for cause in causes)
 
 
-def _is_repetition(parts: Mapping[Cell, Part], results: Mapping[str, Result]) -> bool:
+def _is_repetition(parts: Mapping[Cell, ObjectPart], results: Mapping[str, Result]) -> bool:
     """Return whether a part has the answers of its original, on every version."""
     originals = {part.original for part in parts.values()}
     *_, part = parts.values()
@@ -164,7 +174,7 @@ def _separate_from_owner(result: Result, results: Mapping[str, Result]) -> list[
 
     The controller of a custom resource creates the pod even if the input lacks its definition.
     """
-    if not result.part.owner:
+    if not isinstance(result.part, PodPart):
         return [result]
     owner = results[result.part.owner]
     if owner.gap not in (None, Gap.NO_DEFINITION) or result.gap is Gap.NOT_VALIDATED:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from lab.core.formatting import group_pairs
-from lab.core.model import JSON
+from lab.core.model import JSON, sha256_text
 from lab.manifest.workloads import Object
 from lab.tools.check.definitions import rank_nearness
-from lab.tools.check.parts import Part, Role, Unit
-from lab.tools.check.reading import Input
-from lab.tools.inputs.scope import Scopes, select_security_labels
+from lab.tools.pods.scope import Scopes, select_security_labels
+from lab.tools.reader.file_parts import InputParts
+from lab.tools.reader.parts import ObjectPart, Role
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Scope:
     """What admission looks up for an object."""
 
@@ -23,57 +25,53 @@ class Scope:
     classes: Sequence[Object] = ()
     """The PriorityClasses and RuntimeClasses."""
 
+    @cached_property
+    def namespace(self) -> str:
+        """The namespace of the lab that has its labels and LimitRanges."""
+        specs = [limit_range.get("spec") for limit_range in self.limit_ranges]
+        return f"lab-check-{sha256_text(json.dumps([self.labels, specs], default=str))[:12]}"
+
 
 class ScopeIndex:
-    """Applies the rule of `lab why` and `lab try`, which :mod:`lab.tools.inputs.scope` describes, to parts."""
+    """Applies the rule of `lab why` and `lab try`, which :mod:`lab.tools.pods.scope` describes, to parts."""
 
-    def __init__(self, source: Input, parts: Sequence[Part]) -> None:
-        objects = [part for part in parts if part.is_object and part.gap is None]
-        rendered = {_name_output(part): part.unit.name for part in objects if part.unit and part.unit.is_rendered}
+    def __init__(self, source: InputParts, parts: Sequence[ObjectPart]) -> None:
+        objects = [part for part in parts if part.gap is None]
+        rendered = {_name_output(part): part.unit.name for part in objects if part.unit.is_rendered}
         source.kustomizations.replace_roots((), rendered)
-        self._namespace = source.selection.namespace
-        self._scopes = Scopes(source.kustomizations, self._namespace, (), source.selection.listing.paths)
-        self._parts: dict[int, Part] = {}
+        self._scopes = Scopes(source.kustomizations, source.selection.namespace, (), source.selection.listing.paths)
+        self._parts = {part.key: part for part in objects}
         self._found: dict[tuple[str, str | None], Scope] = {}
         for part in objects:
-            assert part.item is not None
             _, kind = part.group_kind
-            if self._scopes.add(replace(part.item, file=_name_output(part)), kind):
-                self._parts[id(self._scopes.objects[-1])] = part
+            self._scopes.add(replace(part.item, file=_name_output(part)), kind)
+        for unit in {part.unit for part in objects if part.unit.is_rendered}:
+            self._scopes.add_unit(unit.name, unit.workload_sources, is_chart=unit.is_chart)
 
-    def find(self, part: Part) -> Scope:
+    def find(self, part: ObjectPart) -> Scope:
         """Return the scope of an object or a pod."""
         key = (_name_output(part), part.namespace)
         if key not in self._found:
             placements = self._scopes.place(*key)
-            reaching = [self._parts[id(obj)] for placement in placements[:1] for obj in placement.context]
-            self._found[key] = _build_scope([other for other in reaching if not self._is_separate(other, part)], part)
+            reaching = [self._parts[obj.key] for placement in placements[:1] for obj in placement.context]
+            self._found[key] = _build_scope(
+                [other for other in reaching if other.unit == part.unit or not _is_base(other)], part
+            )
         return self._found[key]
 
-    def _is_separate(self, other: Part, part: Part) -> bool:
-        """Return whether an object shares the namespace of a part, but is not deployed with it."""
-        unit = _get_unit(other)
-        own = _get_unit(part)
-        if unit == own or not unit.is_rendered:
-            return False
-        # Without -n, `default` only stands for the unknown namespace of a release.
-        is_anywhere = unit.is_chart and self._namespace is None and other.namespace == "default"
-        is_alternative = not unit.workload_sources.isdisjoint(own.workload_sources)
-        return is_anywhere or is_alternative or other.role is Role.BASE
+
+def _is_base(part: ObjectPart) -> bool:
+    """Return whether the overlays or other values of an object stand for it in the scopes of other units."""
+    return part.role is Role.BASE and (part.unit.is_rendered or bool(part.original))
 
 
-def _get_unit(part: Part) -> Unit:
-    assert part.unit is not None
-    return part.unit
-
-
-def _name_output(part: Part) -> str:
+def _name_output(part: ObjectPart) -> str:
     """Return a file name for the scopes. The renderings of a chart have the same files, but are different units."""
-    unit = _get_unit(part)
-    return f"{unit.name}/output" if unit.is_rendered else part.file
+    unit = part.unit
+    return f"{unit.name}/output" if unit.is_rendered else part.item.file
 
 
-def _build_scope(reaching: Sequence[Part], part: Part) -> Scope:
+def _build_scope(reaching: Sequence[ObjectPart], part: ObjectPart) -> Scope:
     """A namespace has one object of each kind and name. Of several, take the nearest."""
     labels: JSON = {}
     limit_ranges = []

@@ -9,8 +9,7 @@ from typing import Any
 
 from lab.experiment.masking import Masker
 from lab.kubernetes.replies import REQUIRED, Cause
-from lab.manifest.workloads import Object
-from lab.tools.check.parts import get_name
+from lab.manifest.workloads import Object, get_name
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
 """What follows may be a key, and with ``{password:value}`` a key contains the value."""

@@ -19,10 +19,10 @@ from lab.kubernetes.upstream import make_gate_lister
 from lab.terminal import console
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import Questions, plan_questions
-from lab.tools.check.reading import Input
 from lab.tools.check.rendering import render_charts
 from lab.tools.check.results import Exchange
 from lab.tools.check.submitting import submit
+from lab.tools.reader.file_parts import InputParts
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +52,7 @@ class Servers:
                 self._binaries[cell] = binaries
         return self._binaries[cell]
 
-    def ask(self, cells: Sequence[Cell], source: Input) -> dict[Cell, Exchange]:
+    def ask(self, cells: Sequence[Cell], source: InputParts) -> dict[Cell, Exchange]:
         """Return the answers of each version that has given them. Raise NodeError if none has."""
         if not source.has_objects:
             return dict.fromkeys(cells, Exchange(questions=plan_questions(source), answers={}))
@@ -65,7 +65,7 @@ class Servers:
             raise NodeError("no API server has answered; see the errors above")
         return exchanges
 
-    def _ask_together(self, cells: Sequence[Cell], source: Input) -> dict[Cell, Exchange]:
+    def _ask_together(self, cells: Sequence[Cell], source: InputParts) -> dict[Cell, Exchange]:
         """Only this thread can run helm. After a signal, the servers stop first, which ends the other threads."""
         available = list(filter(self._fetch, cells))
         exchanges = {}

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import pickle
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus
@@ -17,9 +15,9 @@ from lab.tools.check.answers import NOT_SERVED, Answer, Outcome
 from lab.tools.check.definitions import Definition
 from lab.tools.check.discovery import Discovery, Resource
 from lab.tools.check.installing import Installation, send
-from lab.tools.check.parts import is_secret
 from lab.tools.check.planning import Submission
 from lab.tools.check.threads import map_in_threads
+from lab.tools.reader.parts import digest_object, is_secret
 
 DRY_RUN = "?dryRun=All&fieldValidation=Warn"
 """With ``Strict``, an unknown field would end the request before any value is validated."""
@@ -32,16 +30,15 @@ def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submiss
     installation = Installation(kubectl, discovery)
     installation.add_scopes(submissions)
     # Overlays, and the renderings of a chart with other values, repeat most objects.
-    identities = {entry.key: _identify(entry, installation) for entry in submissions}
+    identities = {entry.key: _identify(entry) for entry in submissions}
     distinct = {identities[entry.key]: entry for entry in submissions}
     by_key = _Server(kubectl, discovery, installation).judge_all(list(distinct.values()))
     return {key: by_key[distinct[identity].key] for key, identity in identities.items()}
 
 
-def _identify(entry: Submission, installation: Installation) -> Hashable:
-    """Return what two submissions with the same answer have in common. JSON would not tell 1.10 from "1.10"."""
-    content = hashlib.sha256(pickle.dumps(entry.obj)).digest()
-    return content, entry.namespace, installation.get_namespace(entry.scope), entry.definitions
+def _identify(entry: Submission) -> Hashable:
+    """Return what two submissions with the same answer have in common."""
+    return digest_object(entry.obj), entry.namespace, entry.scope.namespace, entry.definitions
 
 
 class _Server:
@@ -67,7 +64,7 @@ class _Server:
         return answers | self._judge_each(custom)
 
     def _judge_namespace_name(self, name: str) -> tuple[Cause, ...]:
-        """The objects go to a namespace of the lab, so the name of their own is judged apart."""
+        """Return what is wrong with the name of a namespace. Its objects go to one of the lab."""
         reply = send(self._kubectl, f"/api/v1/namespaces{DRY_RUN}", preparing.build_object("v1", "Namespace", name))
         causes = [cause for cause in reply.causes if cause.field == "metadata.name"]
         field = "metadata.namespace"
@@ -108,7 +105,7 @@ class _Server:
             obj = preparing.build_request(entry.obj) | {"apiVersion": resource.api_version}
         except UsageError as error:
             return Answer(outcome=Outcome.NOT_VALIDATED, causes=(Cause(type="Not sent", text=str(error)),))
-        namespace = self._installation.get_namespace(entry.scope)
+        namespace = entry.scope.namespace
         preparing.remove_namespace(obj)
         # Kubernetes keeps its own groups to itself, so a definition in one of them may never be served.
         is_new_kind = not self._discovery.is_built_in(get_group(obj))

@@ -12,12 +12,12 @@ from lab.core.version import rank_version
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import Entry
 from lab.tools.check.comparing import Comparison, compare_versions
-from lab.tools.check.parts import Gap
-from lab.tools.check.results import Exchange, Result, list_results
+from lab.tools.check.results import Exchange, Result, list_results, list_unjudged
+from lab.tools.common.gaps import Gap, Unjudged
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
 NOTHING_JUDGED = "no object was judged"
-_FAULT_CODES: dict[Gap | None, int] = {Gap.TOOL_MISSING: EXIT_USAGE, Gap.TOOL_FAILED: EXIT_NODE}
+_FAULT_CODES = {Gap.TOOL_MISSING: EXIT_USAGE, Gap.TOOL_FAILED: EXIT_NODE}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +39,7 @@ class Verdict:
     unanswered: Sequence[Cell]
     results: Sequence[Result]
     comparisons: Sequence[Comparison]
+    unjudged: Sequence[Unjudged] = ()
     has_charts: bool = False
     allows_unjudged: bool = False
 
@@ -48,13 +49,15 @@ class Verdict:
     ) -> Verdict:
         """Judge the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
-        results = list_results({cell: exchanges[cell] for cell in versions})
+        ordered = {cell: exchanges[cell] for cell in versions}
+        results = list_results(ordered)
         renderings = [rendering for exchange in exchanges.values() for rendering in exchange.questions.renderings]
         return cls(
             versions=versions,
             unanswered=[cell for cell in cells if cell not in exchanges],
             results=results,
             comparisons=compare_versions(results, versions),
+            unjudged=list_unjudged(results, ordered),
             has_charts=any(not rendering.error for rendering in renderings),
             allows_unjudged=allows_unjudged,
         )
@@ -67,7 +70,7 @@ class Verdict:
     @property
     def fault_code(self) -> int:
         """The exit code for the servers and tools that have failed, or 0."""
-        codes = [_FAULT_CODES.get(result.gap, EXIT_OK) for result in self.results]
+        codes = [_FAULT_CODES.get(part.gap, EXIT_OK) for part in self.unjudged]
         return EXIT_NODE if self.unanswered else combine_exit_codes(codes)
 
     @property
@@ -75,19 +78,19 @@ class Verdict:
         """That of `lab check`."""
         return self.fault_code or (EXIT_FALSIFIED if self.list_failures() else EXIT_OK)
 
-    def group_gaps(self) -> dict[Gap, list[Result]]:
+    def group_gaps(self) -> dict[Gap, list[Unjudged]]:
         """Return the parts without a verdict, by their reason, the gravest first."""
-        groups = group_pairs((result.gap, result) for result in self.results)
+        groups = group_pairs((part.gap, part) for part in self.unjudged)
         return {gap: groups[gap] for gap in Gap if gap in groups}
 
-    def is_failure(self, gap: Gap | None) -> bool:
+    def is_failure(self, gap: Gap) -> bool:
         """Return whether a part with this gap fails the check."""
-        return gap is not None and gap.fails(allows_unjudged=self.allows_unjudged)
+        return gap.fails(allows_unjudged=self.allows_unjudged)
 
     def list_failures(self, further: Iterable[Entry] = ()) -> list[str]:
         """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
         failures = self.list_harms(further)
-        gaps = [result.gap for result in self.results if result.gap is not Gap.NO_LONGER_RENDERS]
+        gaps = [part.gap for part in self.unjudged if part.gap is not Gap.NO_LONGER_RENDERS]
         if unjudged := sum(map(self.is_failure, gaps)):
             failures.append(f"{count(unjudged, 'part')} of the input not judged")
         return failures if failures or self.judged else [NOTHING_JUDGED]
@@ -102,13 +105,13 @@ class Verdict:
             phrase = "rejected" if effect is Effect.REJECTED and len(self.versions) == 1 else words
             nouns = Counter(noun for noun, _ in sorted(owners))
             failures += [f"{count(total, noun)} {phrase}" for noun, total in nouns.items()]
-        stopped = Counter(result.part.noun for result in self.results if result.gap is Gap.NO_LONGER_RENDERS)
+        stopped = Counter(part.noun for part in self.unjudged if part.gap is Gap.NO_LONGER_RENDERS)
         failures += [f"{count(total, noun)} newly refused by helm" for noun, total in stopped.items()]
         return failures
 
     def measure_coverage(self) -> Coverage:
         """Count the objects."""
-        objects = [result for result in self.results if result.part.is_object]
+        objects = [result for result in self.results if result.is_object]
         judged = [result for result in objects if result.gap is None]
         compared = sum(len(result.answers) == len(self.versions) for result in judged)
         gaps = Counter(result.gap for result in objects if result.gap)
@@ -119,9 +122,7 @@ class Verdict:
     def require_objects(self, paths: str, namespace: str | None) -> None:
         """Raise UsageError if the selection has left nothing to judge."""
         others = {result.part.namespace for result in self.results if result.gap is Gap.OTHER_NAMESPACE}
-        selected = [
-            result for result in self.results if result.part.is_object and result.gap is not Gap.OTHER_NAMESPACE
-        ]
+        selected = [result for result in self.results if result.is_object and result.gap is not Gap.OTHER_NAMESPACE]
         is_named = any(result.part.names_namespace for result in selected)
         has_rival = any(_names_rival(result) for result in self.results if result.gap is Gap.OTHER_NAMESPACE)
         if (others and not any(map(_is_namespaced, selected))) or (has_rival and not is_named):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from lab.tools.check.parts import Gap
+from lab.tools.common.gaps import Gap
 
 
 class Words(NamedTuple):

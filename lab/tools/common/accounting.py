@@ -8,9 +8,9 @@ from lab.manifest.read import Problem
 from lab.terminal import console
 from lab.terminal.progress import sanitize, write_stderr
 from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.gaps import Unjudged
 from lab.tools.common.unevaluated import (
     Omissions,
-    Unevaluated,
     format_count,
     format_groups,
     format_problems,
@@ -19,7 +19,7 @@ from lab.tools.common.unevaluated import (
 )
 
 
-def show_unevaluated(entries: Iterable[Unevaluated], *, details: bool = False) -> None:
+def show_unevaluated(entries: Iterable[Unjudged], *, details: bool = False) -> None:
     """Print the entries by reason, with their commands."""
     terminal = console.output()
     # In a pipe, an entry stays on one line for grep.
@@ -45,7 +45,7 @@ def show_problems(problems: Iterable[Problem], *, details: bool = False) -> None
             console.print_error(text)
 
 
-def show_summary(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem]) -> None:
+def show_summary(entries: Collection[Unjudged], omissions: Omissions, problems: Iterable[Problem]) -> None:
     """Print the errors, and a line for each kind of input that was not evaluated. Skipped files are only counted."""
     show_problems(problem for problem in problems if not (problem.harmless and problem.file in omissions.unparsed))
     if entries:
@@ -55,7 +55,7 @@ def show_summary(entries: Collection[Unevaluated], omissions: Omissions, problem
     _show_wrapped(omissions.format_count())
 
 
-def show_last_line(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = ()) -> None:
+def show_last_line(entries: Collection[Unjudged], omissions: Omissions, problems: Iterable[Problem] = ()) -> None:
     """After the lists, count what was not evaluated or was left out, if there is anything."""
     if text := format_last_line(entries, omissions, problems):
         console.show("")
@@ -67,7 +67,7 @@ def _show_wrapped(text: str, indent: str = "") -> None:
         console.show_line(line)
 
 
-def format_last_line(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = ()) -> str:
+def format_last_line(entries: Collection[Unjudged], omissions: Omissions, problems: Iterable[Problem] = ()) -> str:
     """Return that line."""
     unevaluated = format_count(entries, problems) + suggest_rendering(entries)
     return f"{unevaluated} {omissions.format_count()}".strip()

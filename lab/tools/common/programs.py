@@ -20,6 +20,7 @@ from typing import IO, NamedTuple
 from lab.core.files import explain_os_error
 from lab.core.model import NodeError
 from lab.core.signals import interrupt_on_signal, wait_for_result
+from lab.tools.common.gaps import Gap
 
 TIMEOUT_S = 120
 MAX_OUTPUT_MIB = 64
@@ -56,6 +57,11 @@ class Fault(enum.Enum):
     BROKEN = enum.auto()
     """It was killed, or has run out of disk or memory."""
     TIMEOUT = enum.auto()
+
+    @property
+    def gap(self) -> Gap:
+        """The gap that it leaves."""
+        return Gap.TOOL_MISSING if self is Fault.MISSING else Gap.TOOL_FAILED
 
 
 class Access(enum.Enum):

@@ -1,4 +1,4 @@
-"""Input that could produce or change a pod but was not evaluated, and how it is listed."""
+"""How `lab scan`, `lab why` and `lab try` list the input that could produce or change a pod but was not evaluated."""
 
 from __future__ import annotations
 
@@ -6,124 +6,126 @@ import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from enum import Enum
+from typing import NamedTuple
 
 from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
-from lab.manifest.workloads import Title
+from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 
 SHOWN = 10
 """The most entries of a group without --details."""
 FEW = 3
 """More entries than this get one line, if one command covers them all."""
-_LIVE = "check the cluster with --live"
 
 
-class UnevaluatedReason(Enum):
-    """The noun under which entries are counted, and why they were not evaluated."""
+class Heading(NamedTuple):
+    """The noun under which entries are counted, why they were not evaluated, and what holds for many of them."""
 
-    CHART = "Helm chart", "Helm charts must be rendered"
-    KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
-    COMPONENT = "unused component", "No kustomization in the input includes these components"
-    DISABLED = "disabled template", "These templates may contain a pod that the values switch off"
-    BLOCK = "unrendered block", "These have a pod-level `resources` that none of the tried values render"
-    RELEASE = "Helm release", "Helm releases must be rendered"
-    CUSTOM = "custom resource", "A controller creates or changes the pods"
-    REPOSITORY = "remote source", "Argo CD or Flux deploys these from a repository that is not known to be the input"
-    OVERRIDES = "customized source", "Argo CD or Flux changes these with settings of their own"
-    UNRENDERED = "template", "Values, patches and templates must be rendered, or their pods inspected"
-    CODE = "source file", "Source code mentions pods; inspect them, or leave the files out with --exclude"
-    UNNAMED = "path", "Hidden or linked directories and files with other extensions are read only if named"
-    ARCHIVE = "archive", "Archives must be unpacked, or their pods inspected"
-    FIELD = "unknown field", "kubectl rejects unknown fields, so correct them first"
-    SCOPE = "unmatched object", "These reach no pod; give them and their pods one namespace, file or kustomization"
-    ADMISSION = "admission object", "These affect admission, but are not applied"
-
-    def __init__(self, noun: str, cause: str) -> None:
-        self.noun = noun
-        self.cause = cause
+    noun: str
+    cause: str
+    remedy: str = "check the cluster with --live"
 
 
-ABOUT_PODS = (
-    UnevaluatedReason.DISABLED,
-    UnevaluatedReason.CUSTOM,
-    UnevaluatedReason.CODE,
-    UnevaluatedReason.SCOPE,
-    UnevaluatedReason.ADMISSION,
-)
+_DETAILS = "see --details for the cause"
+_HEADINGS: dict[Gap | str, Heading] = {
+    CHART: Heading(CHART, "Helm charts must be rendered", _DETAILS),
+    KUSTOMIZATION: Heading(
+        KUSTOMIZATION, "Kustomize patches, charts and resources outside the input must be built", _DETAILS
+    ),
+    Gap.COMPONENT: Heading(
+        "unused component", "No kustomization in the input includes these components", "include each in a kustomization"
+    ),
+    Gap.DISABLED: Heading(
+        "disabled template",
+        "These templates may contain a pod that the values switch off",
+        "render with values that switch each on",
+    ),
+    Gap.BLOCK: Heading(
+        "unrendered block",
+        "These have a pod-level `resources` that none of the tried values render",
+        "scan with --helm CHART -f FILE",
+    ),
+    Gap.RELEASE: Heading("Helm release", "Helm releases must be rendered"),
+    Gap.CUSTOM: Heading("custom resource", "A controller creates or changes the pods"),
+    Gap.GIT_SOURCE: Heading(
+        "remote source",
+        "Argo CD or Flux deploys these from a repository that is not known to be the input",
+        "pass that repository, or use --live",
+    ),
+    Gap.OVERRIDES: Heading(
+        "customized source",
+        "Argo CD or Flux changes these with settings of their own",
+        "render with the same settings, or use --live",
+    ),
+    Gap.TEMPLATE: Heading(
+        "template",
+        "Values, patches and templates must be rendered, or their pods inspected",
+        "render each, or use --live",
+    ),
+    Gap.CODE: Heading(
+        "source file",
+        "Source code mentions pods; inspect them, or leave the files out with --exclude",
+        "use --live, or --exclude",
+    ),
+    Gap.NOT_ENTERED: Heading(
+        "path",
+        "Hidden or linked directories and files with other extensions are read only if named",
+        "name each as an argument",
+    ),
+    Gap.OTHER_FORMAT: Heading("archive", "Archives must be unpacked, or their pods inspected", "unpack each"),
+    Gap.FIELD: Heading("unknown field", "kubectl rejects unknown fields, so correct them first", "correct each"),
+    Gap.SCOPE: Heading(
+        "unmatched object",
+        "These reach no pod; give them and their pods one namespace, file or kustomization",
+        "give each the namespace of its pods",
+    ),
+    Gap.ADMISSION: Heading(
+        "admission object",
+        "These affect admission, but are not applied",
+        "use lab try, with --live for webhooks and policies",
+    ),
+}
+"""By the noun of a chart or a kustomization, and else by the gap."""
+_FLAGS = {Gap.NOT_RENDERED: "--render", Gap.REMOTE_BASE: "--download", Gap.REMOTE_DEPENDENCY: "--download"}
+ABOUT_PODS = (Gap.DISABLED, Gap.CUSTOM, Gap.CODE, Gap.SCOPE, Gap.ADMISSION)
 """These concern only pods. The check of the objects names all other input that is left out."""
-_REMEDIES = {
-    UnevaluatedReason.CHART: "see --details for the cause",
-    UnevaluatedReason.KUSTOMIZE: "see --details for the cause",
-    UnevaluatedReason.COMPONENT: "include each in a kustomization",
-    UnevaluatedReason.DISABLED: "render with values that switch each on",
-    UnevaluatedReason.BLOCK: "scan with --helm CHART -f FILE",
-    UnevaluatedReason.REPOSITORY: "pass that repository, or use --live",
-    UnevaluatedReason.OVERRIDES: "render with the same settings, or use --live",
-    UnevaluatedReason.UNRENDERED: "render each, or use --live",
-    UnevaluatedReason.CODE: "use --live, or --exclude",
-    UnevaluatedReason.UNNAMED: "name each as an argument",
-    UnevaluatedReason.ARCHIVE: "unpack each",
-    UnevaluatedReason.FIELD: "correct each",
-    UnevaluatedReason.SCOPE: "give each the namespace of its pods",
-    UnevaluatedReason.ADMISSION: "use lab try, with --live for webhooks and policies",
-}
 INSTALLATIONS = {
-    UnevaluatedReason.CHART: "install helm 3.16 or later: https://helm.sh/docs/intro/install/",
-    UnevaluatedReason.KUSTOMIZE: "install kubectl: https://kubernetes.io/docs/tasks/tools/",
+    CHART: "install helm 3.16 or later: https://helm.sh/docs/intro/install/",
+    KUSTOMIZATION: "install kubectl: https://kubernetes.io/docs/tasks/tools/",
 }
 
 
-@dataclass(frozen=True, slots=True)
-class Unevaluated:
-    """A directory, file or object, and the command that gives the answer for it, if there is one."""
+def get_heading(entry: Unjudged) -> Heading:
+    """Return the heading under which an entry is listed."""
+    return _HEADINGS.get(entry.noun) or _HEADINGS[entry.gap]
 
-    reason: UnevaluatedReason
-    command: str
-    file: str
-    line: int | None = None
-    title: str = ""
-    namespace: str | None = None
-    error: str = ""
-    """Why ``--render`` failed."""
-    is_renderable: bool = False
-    """Whether ``--render`` would try to render it, and was not passed."""
-    for_all: str = ""
-    """One command that gives the answer for all entries with this reason."""
-    subject: Title | None = None
-    """The object, which ``title`` describes."""
-    lacks_dependencies: bool = False
-    lacks_program: bool = False
 
-    def __str__(self) -> str:
-        location = f"{self.file}:{self.line}" if self.line else self.file
-        text = f"{location} ({self.title})" if self.title else location
-        return printable(f"{text}: {self.error}" if self.error else text)
+def format_entry(entry: Unjudged) -> str:
+    """Return the place, the title and the error of an entry."""
+    location = f"{entry.file}:{entry.line}" if entry.line else entry.file
+    text = f"{location} ({entry.title})" if entry.title else location
+    return printable(f"{text}: {entry.error}" if entry.error else text)
 
-    @property
-    def advice(self) -> str:
-        """The cause and the command."""
-        if not self.command:
-            return printable(self.reason.cause)
-        return printable(f"{self.reason.cause}: {self.command}")
 
-    @property
-    def remedy(self) -> str:
-        """A few words that hold for many entries."""
-        if self.is_renderable:
-            return "add --render"
-        if self.lacks_program:
-            return INSTALLATIONS[self.reason]
-        if self.lacks_dependencies:
-            return "run helm dependency build"
-        return _REMEDIES.get(self.reason, _LIVE)
+def format_advice(entry: Unjudged) -> str:
+    """Return the cause and the command."""
+    cause = get_heading(entry).cause
+    return printable(f"{cause}: {entry.command}" if entry.command else cause)
 
-    def as_json(self) -> JSON:
-        """Return the JSON representation."""
-        fields = {name: getattr(self, name) for name in ("file", "line", "title", "namespace", "command")}
-        return {"reason": self.advice, **fields, "error": printable(self.error) or None}
+
+def format_remedy(entry: Unjudged) -> str:
+    """Return a few words that hold for many entries."""
+    if entry.gap in _FLAGS:
+        return f"add {_FLAGS[entry.gap]}"
+    return INSTALLATIONS[entry.noun] if entry.gap is Gap.TOOL_MISSING else get_heading(entry).remedy
+
+
+def describe_unevaluated(entry: Unjudged) -> JSON:
+    """Return an entry for a JSON document."""
+    fields = {name: getattr(entry, name) for name in ("file", "line", "title", "namespace", "command")}
+    return {"reason": format_advice(entry), **fields, "error": printable(entry.error) or None}
 
 
 @dataclass
@@ -159,20 +161,20 @@ class Omissions:
         return {"excluded": list(map(format_file_name, self.excluded)), "skipped_tests": list(self.tests)}
 
 
-def format_remedies(entries: Iterable[Unevaluated]) -> Iterator[str]:
+def format_remedies(entries: Iterable[Unjudged]) -> Iterator[str]:
     """Yield a line for each reason, with the number of its entries and what to do about them."""
     for reason, members in _group_by_reason(entries):
-        remedies = dict.fromkeys(entry.remedy for entry in members)
+        remedies = dict.fromkeys(map(format_remedy, members))
         yield f"{count(len(members), reason.noun)}: {'; '.join(remedies)}"
 
 
-def _group_by_reason(entries: Iterable[Unevaluated]) -> list[tuple[UnevaluatedReason, list[Unevaluated]]]:
-    groups = group_pairs((entry.reason, entry) for entry in entries)
-    return [(reason, groups[reason]) for reason in UnevaluatedReason if reason in groups]
+def _group_by_reason(entries: Iterable[Unjudged]) -> list[tuple[Heading, list[Unjudged]]]:
+    groups = group_pairs((get_heading(entry), entry) for entry in entries)
+    return [(reason, groups[reason]) for reason in _HEADINGS.values() if reason in groups]
 
 
 def format_groups(
-    entries: Iterable[Unevaluated], *, details: bool = False, width: int = sys.maxsize
+    entries: Iterable[Unjudged], *, details: bool = False, width: int = sys.maxsize
 ) -> Iterator[tuple[str, bool]]:
     """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
     for reason, members in _group_by_reason(entries):
@@ -182,9 +184,11 @@ def format_groups(
             yield line, False
 
 
-def _format_members(members: list[Unevaluated], width: int, *, details: bool) -> Iterator[str]:
+def _format_members(members: list[Unjudged], width: int, *, details: bool) -> Iterator[str]:
     if members[0].for_all and len(members) > FEW and not details:
-        nouns = Counter(f"{entry.subject.kind} object" if entry.subject else entry.reason.noun for entry in members)
+        nouns = Counter(
+            f"{entry.subject.kind} object" if entry.subject else get_heading(entry).noun for entry in members
+        )
         for noun, total in nouns.items():
             yield f"  {count(total, printable(noun))} (--details): {members[0].for_all}"
         return
@@ -193,9 +197,9 @@ def _format_members(members: list[Unevaluated], width: int, *, details: bool) ->
     is_shared = len(commands) == 1
     for entry in shown:
         if is_shared or not entry.command:
-            yield from wrap(str(entry), width, "  ", hang=4)
+            yield from wrap(format_entry(entry), width, "  ", hang=4)
         elif entry.line or entry.title or entry.error or entry.file not in entry.command:
-            yield from wrap(str(entry), width, "  ", hang=4)
+            yield from wrap(format_entry(entry), width, "  ", hang=4)
             yield f"    {printable(entry.command)}"
         else:
             yield f"  {printable(entry.command)}"
@@ -205,7 +209,7 @@ def _format_members(members: list[Unevaluated], width: int, *, details: bool) ->
         yield f"  Use: {printable(members[0].command)}"
 
 
-def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = ()) -> str:
+def format_count(entries: Iterable[Unjudged], problems: Iterable[Problem] = ()) -> str:
     """Return a sentence that counts the entries and the files with errors; empty if there are none."""
     parts = [count(len(members), reason.noun) for reason, members in _group_by_reason(entries)]
     if files := {problem.file for problem in problems if not problem.harmless}:
@@ -213,9 +217,9 @@ def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = (
     return f"Not evaluated: {', '.join(parts)}." if parts else ""
 
 
-def suggest_rendering(entries: Iterable[Unevaluated]) -> str:
+def suggest_rendering(entries: Iterable[Unjudged]) -> str:
     """Return a sentence to append to the count if ``--render`` could shorten the list; otherwise nothing."""
-    return " Try --render." if any(entry.is_renderable for entry in entries) else ""
+    return " Try --render." if any(entry.gap is Gap.NOT_RENDERED for entry in entries) else ""
 
 
 def format_problems(problems: Iterable[Problem], *, details: bool = False) -> Iterator[tuple[str, bool]]:

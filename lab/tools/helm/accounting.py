@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.chart import Location
 from lab.tools.helm.coverage import ChartTemplates, Outputs
 
@@ -22,9 +22,9 @@ def is_excluded(location: Location, exclusions: Exclusions) -> bool:
     return bool(location.member) and exclusions.exclude(f"{location.file}/{location.member}")
 
 
-def describe(templates: ChartTemplates, outputs: Outputs, excluded: set[str], command: str) -> Iterator[Unevaluated]:
+def describe(templates: ChartTemplates, outputs: Outputs, excluded: set[str], command: str) -> Iterator[Unjudged]:
     """Yield an entry for each disabled template, and for each part of the chart that cannot be read."""
     errors = {entry.location: "" for entry in templates.list_disabled(outputs) if entry.source not in excluded}
     errors |= dict.fromkeys(templates.list_unreadable(), "the lab cannot read it")
     for location, error in errors.items():
-        yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=location.member, error=error)
+        yield Unjudged(Gap.DISABLED, location.name, title=location.member, error=error, command=command)

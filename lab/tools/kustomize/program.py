@@ -1,6 +1,6 @@
 """Build kustomizations with ``kubectl kustomize``.
 
-    [build] = Kustomize(traces_origins=True).build_all(["prod"])
+    [build] = Kustomize(traces_origins=True).build_all([KustomizeBuild.plan("prod")])
     for document in build.documents:
         print(document.origin)  # The absolute path of base/web.yaml
 
@@ -24,6 +24,7 @@ import yaml
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import format_file_name
 from lab.tools.common import programs
+from lab.tools.common.gaps import KUSTOMIZATION, Gap, Unjudged
 from lab.tools.common.programs import Access, Fault, ToolFailure, ToolResult
 from lab.tools.kustomize.errors import explain_error
 from lab.tools.kustomize.kustomizations import NAMES, find_file_name
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from lab.tools.helm.dependencies import Downloader
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
-_METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)
+METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)
 _ORIGIN = re.compile(r"^    config\.kubernetes\.io/origin:(.*\n(?:     .*\n)*)", re.MULTILINE)
 _NO_ANNOTATIONS = re.compile(r"^  annotations:\n(?!    )", re.MULTILINE)
 
@@ -47,14 +48,23 @@ class BuiltDocument(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KustomizeBuild:
-    """The documents of the kustomization in ``folder``, or else its ``error``."""
+    """The documents of the kustomization in ``folder``, or its ``failure``. Before a build, it has neither."""
 
     folder: str
     references: References
     documents: Sequence[BuiltDocument] = ()
-    error: str = ""
-    fault: Fault | None = None
-    needs_download: bool = False
+    failure: Unjudged | None = None
+
+    @classmethod
+    def plan(cls, folder: str) -> KustomizeBuild:
+        """Return a kustomization that is not built yet."""
+        return cls(folder=folder, references=References(folder))
+
+    def name_file(self, path: str) -> str:
+        """Return the name of one of its files, in the way in which ``folder`` is named."""
+        real = os.path.realpath(self.folder)
+        name = os.path.normpath(os.path.join(self.folder, os.path.relpath(path, real)))
+        return format_file_name(name if os.path.realpath(name) == path else path)
 
     @property
     def file(self) -> str:
@@ -76,9 +86,9 @@ class Kustomize:
     downloader: Downloader | None = None
     traces_origins: bool = False
 
-    def build_all(self, folders: Sequence[str]) -> list[KustomizeBuild]:
-        """Return the build of each directory."""
-        jobs = [_Job(folder, References(folder)) for folder in folders]
+    def build_all(self, planned: Sequence[KustomizeBuild]) -> list[KustomizeBuild]:
+        """Return each kustomization with its output."""
+        jobs = [_Job(build.folder, build.references) for build in planned]
         try:
             with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-render-") as scratch:
                 for number, job in enumerate(jobs):
@@ -167,19 +177,18 @@ class _Job:
         if self.mirror and fault is Fault.TIMEOUT:
             error = f"{error} while it fetched {' and '.join(references.remotes) or 'a chart'}"
             fault = None
-        return KustomizeBuild(
-            folder=self.folder,
-            references=references,
-            documents=list(self._split(output)),
-            error=explain_error(error, references, has_downloads=bool(self.mirror)) if error else "",
-            fault=fault,
-            needs_download=bool(references.remotes or references.charts) and not self.mirror,
-        )
+        documents = list(self._split(output))
+        failure = None if documents else Unjudged(Gap.EMPTY, self.folder, KUSTOMIZATION, "kubectl rendered no object")
+        if error:
+            gap = Gap.REMOTE_BASE if (references.remotes or references.charts) and not self.mirror else Gap.BUILD_FAILED
+            error = explain_error(error, references, has_downloads=bool(self.mirror))
+            failure = Unjudged(fault.gap if fault else gap, self.folder, KUSTOMIZATION, error)
+        return KustomizeBuild(folder=self.folder, references=references, documents=documents, failure=failure)
 
     def _split(self, output: str) -> Iterator[BuiltDocument]:
         """Yield the objects without the annotation of the wrapper. Kustomize always prints the same layout."""
         for text in filter(str.strip, _SEPARATOR.split(output)):
-            metadata = _METADATA.search(text) if self.wrapper else None
+            metadata = METADATA.search(text) if self.wrapper else None
             annotation = _ORIGIN.search(metadata[0]) if metadata else None
             if metadata is None or annotation is None:
                 yield BuiltDocument(text)

@@ -12,7 +12,8 @@ from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem, format_argument
 from lab.rules.cgroups import BEST_EFFORT
-from lab.tools.common.unevaluated import Omissions, Unevaluated, format_count
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.common.unevaluated import Omissions, describe_unevaluated, format_count, format_remedy
 from lab.tools.rules.versions import LAST_CHECKED, explain_unchecked, list_unchecked
 from lab.tools.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, SourceLine
@@ -124,7 +125,7 @@ class Report:
 
     diagnoses: list[ScanDiagnosis] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
-    unevaluated: list[Unevaluated] = field(default_factory=list)
+    unevaluated: list[Unjudged] = field(default_factory=list)
     omissions: Omissions = field(default_factory=Omissions)
     files: int = 0
     objects: int = 0
@@ -203,7 +204,8 @@ class Report:
 
     def format_missing_programs(self) -> list[str]:
         """Return a line for each program that ``--render`` needed and could not use. They precede the answer."""
-        return sorted({f"NOT RENDERED: {entry.remedy}" for entry in self.unevaluated if entry.lacks_program})
+        missing = [entry for entry in self.unevaluated if entry.gap is Gap.TOOL_MISSING]
+        return sorted({f"NOT RENDERED: {format_remedy(entry)}" for entry in missing})
 
     def summarize(self) -> Line:
         """Return the answer, qualified if the version is newer than the rules, and its style."""
@@ -316,7 +318,7 @@ class Report:
                 for problem in self.problems
             ],
             "unused_values": [{"file": file, "command": command} for file, command in self.unused_values],
-            "not_evaluated": [entry.as_json() for entry in self.unevaluated],
+            "not_evaluated": list(map(describe_unevaluated, self.unevaluated)),
             **self.omissions.as_json(),
         }
 

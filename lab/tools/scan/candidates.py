@@ -12,7 +12,7 @@ from lab.core.texts import printable
 from lab.manifest.workloads import Workload
 from lab.rules.defaults import COMPUTE, read_limit_range_defaults, read_pod
 from lab.rules.qos import Behaviour, classify
-from lab.tools.inputs.scope import CandidateRange, Candidates, Located, Scopes, cite, format_flag
+from lab.tools.pods.scope import CandidateRange, Candidates, Located, Scopes, cite, format_flag
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 
 MAX_DISTINCT = 10

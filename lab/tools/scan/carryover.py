@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from lab.tools.inputs.render import Rendering
+from lab.tools.pods.outputs import RenderedInput
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis
 from lab.tools.scan.unapplied import is_finding, lacks_only_requests, mark_possible
 
@@ -16,7 +16,7 @@ _OTHER_VALUES = "the default values do not render this finding, but other values
 _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 
 
-def mark_possible_by_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, minor: int | None) -> ScanDiagnosis:
+def mark_possible_by_defaults(diagnosis: ScanDiagnosis, rendering: RenderedInput, minor: int | None) -> ScanDiagnosis:
     """Make an empty block in a chart's output a possible finding if it is harmless only for lack of requests."""
     unit = rendering.find_origin(diagnosis.file)
     if unit is None or not unit.is_chart or not lacks_only_requests(diagnosis):
@@ -26,7 +26,7 @@ def mark_possible_by_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, mi
 
 
 def carry_over(
-    plain: Sequence[ScanDiagnosis], rendered: Sequence[ScanDiagnosis], rendering: Rendering
+    plain: Sequence[ScanDiagnosis], rendered: Sequence[ScanDiagnosis], rendering: RenderedInput
 ) -> Iterator[ScanDiagnosis]:
     """Yield the findings of the plain scan that have to stay, as possible ones."""
     findings = [diagnosis for diagnosis in rendered if is_finding(diagnosis)]
@@ -50,7 +50,7 @@ def _may_repeat(rendered: ScanDiagnosis, written: ScanDiagnosis) -> bool:
     return rendered.file == written.file or rendered.reason == written.reason == RUNNER_CONFIG
 
 
-def _explain_elsewhere(diagnosis: ScanDiagnosis, rendering: Rendering) -> str:
+def _explain_elsewhere(diagnosis: ScanDiagnosis, rendering: RenderedInput) -> str:
     """Return what a finding depends on, or nothing if all possible builds refute it."""
     if not rendering.list_builds(diagnosis.file):
         return "it is affected only together with objects that --render has replaced; check it without that flag"

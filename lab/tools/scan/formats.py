@@ -14,7 +14,8 @@ from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
-from lab.tools.common.unevaluated import Unevaluated, format_count
+from lab.tools.common.gaps import Unjudged
+from lab.tools.common.unevaluated import format_advice, format_count, format_entry, get_heading
 from lab.tools.scan.answer import Culprit, Report, format_subject, list_causes
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.messages import describe_rule, format_message, format_overlays, join_fixes
@@ -66,12 +67,12 @@ def _render_cause_row(report: Report, cause: Culprit) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def _render_unevaluated_row(entry: Unevaluated) -> str:
+def _render_unevaluated_row(entry: Unjudged) -> str:
     command = ""
     if entry.command:
         code = printable(entry.command).replace("`", "")
         command = escape_outside_code(f"`{code}`")
-    return f"| {escape_literal(str(entry))} | {entry.reason.cause} | {command} |"
+    return f"| {escape_literal(format_entry(entry))} | {get_heading(entry).cause} | {command} |"
 
 
 def render_sarif(report: Report, version: str) -> JSON:
@@ -108,10 +109,10 @@ def _notify_of_problem(problem: Problem) -> JSON:
     }
 
 
-def _notify_of_unevaluated(entry: Unevaluated) -> JSON:
+def _notify_of_unevaluated(entry: Unjudged) -> JSON:
     return {
         "level": "warning",
-        "message": {"text": f"Not evaluated: {entry}. {entry.advice}"},
+        "message": {"text": f"Not evaluated: {format_entry(entry)}. {format_advice(entry)}"},
         "locations": [_locate(entry.file, entry.line)],
     }
 

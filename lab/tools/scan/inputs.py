@@ -22,13 +22,13 @@ from lab.manifest.read import (
 )
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.fragments import EMBEDDED, RELEVANT
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.common.gaps import CHART, Gap, Unjudged
 from lab.tools.helm import charts
-from lab.tools.helm.known_charts import Charts
-from lab.tools.inputs.origins import HELM
-from lab.tools.inputs.walk import Source, Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.origins import HELM
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputReader, InputSelection, InputText
 from lab.tools.scan.answer import Report
 from lab.tools.scan.cure import POLICY
 from lab.tools.scan.diagnosis import ScanDiagnosis, format_title
@@ -42,52 +42,45 @@ if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
     from lab.tools.helm.values_files import ValuesFile
 
+AFFECTED_MINORS = (34, 35, 36)
+
 
 class Scan:
     """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
 
-    def __init__(
-        self,
-        namespace: str | None,
-        templates: bool,
-        version: str | None,
-        paths: Sequence[str] = (),
-        *,
-        render: bool = False,
-        exclusions: Exclusions | None = None,
-        known_charts: Charts | None = None,
-    ) -> None:
-        self.namespace = namespace
+    def __init__(self, reader: InputReader, *, templates: bool = False, version: str | None = None) -> None:
+        self._selection = reader.selection
+        self.namespace = namespace = reader.selection.namespace
         minor = None if version is None else parse_minor(version)
-        minors = () if minor is None else (minor,)
-        self._walker = Walker(
-            paths, "scan", namespace, render=render, minors=minors, exclusions=exclusions, known_charts=known_charts
-        )
+        self._minors = AFFECTED_MINORS if minor is None else (minor,)
+        self._finder = PodFinder(reader, "scan", versions=[f"1.{own}.0" for own in self._minors])
         self.report = Report(
-            minor=minor, namespace=namespace, problems=self._walker.problems, omissions=self._walker.omissions
+            minor=minor, namespace=namespace, problems=self._finder.problems, omissions=self._finder.omissions
         )
         self._templates = templates
-        self._pods = PodDiagnoses(self._walker, self.report)
-        self._rendered = RenderedFindings(self._walker, self.report)
-        for source in self._walker.open():
-            self.add_text(*source)
+        self._pods = PodDiagnoses(self._finder, self.report)
+        self._rendered = RenderedFindings(self._finder, self.report)
+        for source in self._finder.open():
+            self.add_text(source.text, source.file, source.named)
         self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds. Standard input and pipes cannot be read again, but are not replaced."""
-        if rendering := self._walker.rendering:
+        if rendering := self._finder.rendering:
             for unit in rendering.list_charts():
                 self._note_default_values(unit.root)
             if any(unit.outputs for unit in rendering.units):
-                files = [path for path in paths if os.path.isdir(path) or os.path.isfile(path)]
-                shared = self._walker.charts
-                plain = Scan(namespace, templates, version, files, exclusions=exclusions, known_charts=shared)
+                files = [path for path in reader.listing.paths if os.path.isdir(path) or os.path.isfile(path)]
+                written = InputSelection(listing=Listing(files, reader.listing.exclusions), namespace=namespace)
+                plain = Scan(
+                    InputReader(written, known_charts=reader.known_charts), templates=templates, version=version
+                )
                 self._plain = plain.finish(is_final=False).diagnoses
 
     def _note_default_values(self, chart: str) -> None:
         files = charts.list_other_values(chart)
-        self.report.default_charts[chart] = [file for file in files if not self._walker.exclusions.exclude(file)]
+        self.report.default_charts[chart] = [file for file in files if not self._finder.exclusions.exclude(file)]
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
-        """Scan a file's content. See :class:`lab.tools.inputs.walk.Source`."""
+        """Scan a file's content. Its errors are harmless, unless it is ``named`` or may contain a pod."""
         name = file.lower()
         is_terraform = name.endswith(TERRAFORM)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
@@ -104,7 +97,7 @@ class Scan:
         if named or texts:
             self.report.files += 1
 
-        source = Source(text, file, named)
+        source = InputText(text, file, named)
         if is_part:
             cause = "part of a template: use --templates to scan it unrendered"
             self._add_problem(Problem(file, 1, cause, SourceText(text)), source, is_part=True)
@@ -118,11 +111,11 @@ class Scan:
                 else:
                     self._add_problem(entry, source, is_part=False)
         if not (has_entries or is_terraform or may_configure_runners(text, file)):
-            self._walker.skip_scalars(text, file)
+            self._finder.skip_scalars(text, file)
 
     def _skip_text(self, text: str, file: str) -> bool:
         """Account for text that is not parsed. If it is a template, check its lines and return True."""
-        is_template = self._walker.skip_text(text, file)
+        is_template = self._finder.skip_text(text, file)
         if is_template:
             self._add_template(SourceText(text), file)
         return is_template
@@ -145,42 +138,40 @@ class Scan:
             return False
         return not is_part or self._reads_template(file)
 
-    def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
+    def _add_problem(self, problem: Problem, source: InputText, *, is_part: bool) -> None:
         """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
         is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
         is_strict = source.named and not self._templates
-        is_template = is_allowed or self._walker.is_unrendered(problem, source._replace(named=is_strict))
+        is_template = is_allowed or self._finder.is_unrendered(problem, source._replace(named=is_strict))
         if problem.source is None or not is_template:
-            self._walker.add_error(problem, source)
+            self._finder.add_error(problem, source)
             return
         self.report.objects += 1
         advice = "; for a definite answer: lab scan --helm CHART -f values.yaml"
         self._add_template(problem.source, source.file, advice)
         if is_part or not RELEVANT.search(source.text):
-            self._walker.skip_text(problem.source.text, source.file)
+            self._finder.skip_text(problem.source.text, source.file)
         else:
-            self._walker.skip_template_text(problem.source.text, source.file)
+            self._finder.skip_template_text(problem.source.text, source.file)
 
     def _reads_template(self, file: str) -> bool:
-        return self._templates or self._walker.is_chart_template(file)
+        return self._templates or self._finder.is_chart_template(file)
 
     def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
         """Render a Helm chart and scan the output."""
-        from lab.tools.helm import command as helm
         from lab.tools.scan.named_charts import NamedChart
 
-        minors = helm.AFFECTED_MINORS if self.report.minor is None else (self.report.minor,)
-        named = NamedChart(chart, values, minors, self.namespace, self._walker.exclusions)
-        if named.output.refusal:
-            self.report.problems.append(Problem(chart, None, named.output.refusal, harmless=True))
+        named = NamedChart(chart, values, self._minors, self._selection)
+        if named.refusal:
+            self.report.problems.append(Problem(chart, None, named.refusal, harmless=True))
         if not values:
             self._note_default_values(chart)
         file = f"{HELM}{chart}"
         self._rendered.named[file] = named
-        self._walker.scopes.origins.add_named(file)
+        self._finder.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
-            self._walker.recorder.add(entry)
+            self._finder.recorder.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -213,26 +204,26 @@ class Scan:
         self._rendered.complete(self._plain)
         if is_final:
             self.report.diagnoses = [
-                mark_possible_if_unapplied(entry, self._walker, self.report.minor) for entry in self.report.diagnoses
+                mark_possible_if_unapplied(entry, self._finder, self.report.minor) for entry in self.report.diagnoses
             ]
         self.report.runners = len(self._pods.gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
-        if self.report.diagnoses and self._walker.scopes.objects:
+        if self.report.diagnoses and self._finder.scopes.objects:
             for place in self._pods.places:
-                self._walker.place(*place)
-            self._walker.skip_context()
-        self.report.unevaluated = list(filter(self._may_hide_findings, self._walker.unevaluated))
+                self._finder.place(*place)
+            self._finder.skip_context()
+        self.report.unevaluated = list(filter(self._may_hide_findings, self._finder.unevaluated))
         return self.report
 
-    def _may_hide_findings(self, entry: Unevaluated) -> bool:
-        """Return whether input that the walker did not evaluate matters to a scan."""
-        if entry.reason is UnevaluatedReason.ADMISSION or self._pods.gitlab.has_evaluated(entry):
+    def _may_hide_findings(self, entry: Unjudged) -> bool:
+        """Return whether input that the finder did not evaluate matters to a scan."""
+        if entry.gap is Gap.ADMISSION or self._pods.gitlab.has_evaluated(entry):
             return False
-        if entry.reason is UnevaluatedReason.DISABLED:
+        if entry.gap is Gap.DISABLED:
             return (entry.file, entry.title) not in self._rendered.reached
-        if entry.reason is UnevaluatedReason.SCOPE:
+        if entry.gap is Gap.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
-        if entry.reason is UnevaluatedReason.CHART:
+        if entry.noun == CHART:
             rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._rendered.named]
             return os.path.realpath(entry.file) not in rendered
         return True
@@ -259,18 +250,18 @@ class Scan:
 
     def _add_object(self, item: Item) -> None:
         """Scan an object of a file, and account for what that leaves open."""
-        if not self._walker.scopes.is_selected(item.file, get_namespace(item.value)):
+        if not self._finder.scopes.is_selected(item.file, get_namespace(item.value)):
             self.report.other_namespaces += 1
             return
         before = self._pods.count + len(self._pods.gitlab.runners)
         matches = self._add_item(item)
         is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
-        for workload in self._walker.account(item, matches, is_evaluated=is_evaluated):
+        for workload in self._finder.account(item, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
             for error in find_field_errors(workload.spec):
                 line = item.line((*workload.path, *error.path))
-                self._walker.recorder.add_field(item, line, error.text)
+                self._finder.recorder.add_field(item, line, error.text)
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""
@@ -297,7 +288,7 @@ class Scan:
             return
         for entry in self._parse(item.extract(path, text), item.file, namespace, item, path):
             if isinstance(entry, Item):
-                if self._walker.scopes.is_selected(entry.file, get_namespace(entry.value)):
+                if self._finder.scopes.is_selected(entry.file, get_namespace(entry.value)):
                     self._add_item(entry)
             elif entry.source is not None:
                 self._add_template(entry.source, item.file, namespace=namespace, inside=format_title(item.value))

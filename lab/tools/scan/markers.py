@@ -24,10 +24,11 @@ from lab.core.texts import format_file_name
 from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import format_path, identify_file, read
 from lab.manifest.workloads import get_mapping, get_namespace
-from lab.tools.common import programs
-from lab.tools.inputs.render import Rendering
-from lab.tools.kustomize import builds
+from lab.tools.kustomize import mirror
+from lab.tools.kustomize.program import Kustomize, KustomizeBuild
 from lab.tools.kustomize.references import References
+from lab.tools.pods.outputs import RenderedInput
+from lab.tools.reader.walk import InputSelection
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
 
 _BLOCK = re.compile(
@@ -43,12 +44,12 @@ _Identity = tuple[str | None, str | None, str | None, str]
 
 
 def locate_in_builds(
-    diagnoses: Sequence[ScanDiagnosis], written: Sequence[ScanDiagnosis], rendering: Rendering
+    diagnoses: Sequence[ScanDiagnosis], written: Sequence[ScanDiagnosis], rendering: RenderedInput
 ) -> list[ScanDiagnosis]:
     """Add the kustomization and the lines to each diagnosis of a build. ``written`` are those without rendering."""
     units = [rendering.find_origin(diagnosis.file) for diagnosis in diagnoses]
     roots = list(dict.fromkeys(unit.root for unit in units if unit and not unit.is_chart))
-    blocks = _build_marked(roots, written) if roots else {}
+    blocks = _build_marked(roots, written, rendering.selection) if roots else {}
     located = list(diagnoses)
     for index, (finding, unit) in enumerate(zip(diagnoses, units, strict=True)):
         if unit is None or unit.is_chart:
@@ -68,7 +69,7 @@ def _is_embedded(written: ScanDiagnosis, finding: ScanDiagnosis, sources: set[ob
 
 
 def _build_marked(
-    roots: Sequence[str], written: Iterable[ScanDiagnosis]
+    roots: Sequence[str], written: Iterable[ScanDiagnosis], selection: InputSelection
 ) -> dict[str, dict[_Identity, list[SourceLine]]]:
     """Return the lines of each block in each build. A copy that cannot be built has none."""
     names = {os.path.realpath(entry.file): entry.file for entry in written}
@@ -76,13 +77,13 @@ def _build_marked(
     with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
         for file in _list_files(roots):
             name = names.get(file) or format_file_name(file if os.path.isabs(roots[0]) else os.path.relpath(file))
-            copy = _mirror(file, folder)
+            copy = mirror.locate(file, Path(folder))
             with suppress(OSError):
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 copy.write_bytes(_mark(Path(file).read_bytes(), name, markers))
-        copies = [_mirror(os.path.realpath(root), folder) for root in roots]
-        results = programs.run_all([builds.format_command(str(copy)) for copy in copies])
-    return {root: dict(_read_markers(result.output, markers)) for root, result in zip(roots, results, strict=True)}
+        copies = [KustomizeBuild.plan(str(mirror.locate(os.path.realpath(root), Path(folder)))) for root in roots]
+        builds = Kustomize(may_read=lambda file: True, downloader=selection.downloader).build_all(copies)
+    return {root: dict(_read_markers(build, markers)) for root, build in zip(roots, builds, strict=True)}
 
 
 def _list_files(roots: Iterable[str]) -> list[str]:
@@ -91,10 +92,6 @@ def _list_files(roots: Iterable[str]) -> list[str]:
     resources = sorted(file for entry in references for file in entry.resources)
     files = sorted(file for entry in references for file in entry.files)
     return list(dict.fromkeys(resources + files))
-
-
-def _mirror(path: str, folder: str) -> Path:
-    return Path(folder, *Path(path).parts[1:])
 
 
 def _mark(text: bytes, file: str, markers: dict[str, SourceLine]) -> bytes:
@@ -109,7 +106,10 @@ def _mark(text: bytes, file: str, markers: dict[str, SourceLine]) -> bytes:
     return _BLOCK.sub(insert, text)
 
 
-def _read_markers(output: str, markers: dict[str, SourceLine]) -> Iterator[tuple[_Identity, list[SourceLine]]]:
+def _read_markers(
+    build: KustomizeBuild, markers: dict[str, SourceLine]
+) -> Iterator[tuple[_Identity, list[SourceLine]]]:
+    output = "---\n".join(document.text for document in build.documents)
     for workload in chain.from_iterable(map(list_workloads, read(output, ""))):
         identity = (workload.kind, workload.name, get_namespace(workload.owner), format_path(workload.path))
         yield identity, [markers[key] for key in get_mapping(workload.spec, "resources") if key in markers]

@@ -1,4 +1,4 @@
-"""Render a chart for ``--helm``, and account for its templates."""
+"""Render a chart for ``--helm``, with the user's plugins and repositories, and account for its templates."""
 
 from __future__ import annotations
 
@@ -7,62 +7,87 @@ import shlex
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
+from lab.core.formatting import group_pairs
+from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.manifest.read import format_argument
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.unevaluated import Unevaluated
-from lab.tools.helm import accounting, copies
-from lab.tools.helm import command as helm
+from lab.tools.common.gaps import CHART, Unjudged
+from lab.tools.common.programs import Access, ToolResult, run_all
+from lab.tools.common.unevaluated import INSTALLATIONS
+from lab.tools.helm import accounting
+from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.coverage import ChartTemplates
+from lab.tools.helm.errors import explain_error
+from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.helm.values_files import ValuesFile
+from lab.tools.reader.charts import download_dependencies
+from lab.tools.reader.walk import InputSelection
 from lab.tools.scan.other_values import OtherValues
 
 
 class NamedChart:
     """The output of a chart without its excluded templates, and what that output does not show."""
 
-    def __init__(
-        self,
-        chart: str,
-        values: Sequence[ValuesFile],
-        minors: helm.Minors,
-        namespace: str | None,
-        exclusions: Exclusions,
-    ) -> None:
+    def __init__(self, name: str, values: Sequence[ValuesFile], minors: helm.Minors, selection: InputSelection) -> None:
         self.has_values = bool(values)
-        self._name = chart
-        self._namespace = namespace
-        self._archive = b""
-        if os.path.exists(chart):
-            files = Chart.open(chart)
-            with copies.complete(files) as copy:
-                self.output = helm.render_named(chart, values, minors, namespace, copy)
-        else:
-            self.output = helm.render_named(chart, values, minors, namespace)
-            # A chart that cannot be downloaded counts as unreadable.
-            self._archive = helm.pull(chart)
-            files = Chart.unpack(Location(chart), self._archive)
-        self.templates = ChartTemplates(files)
-        self._excluded = accounting.list_excluded(self.templates, exclusions)
-        included = [texts for source, texts in self.output.by_source.items() if source not in self._excluded]
+        self._name = name
+        local = Chart.open(name) if os.path.exists(name) else None
+        if local and (failure := download_dependencies(local, selection.downloader)):
+            raise UsageError(f"helm cannot render {name}: {failure.error}")
+        paths = tuple(file.path for file in values)
+        call = TemplateCall(chart=local or name, release="release", namespace=selection.namespace, values=paths)
+        groups = helm.group_minors(call.chart, minors, paths)
+        calls = {group: replace(call, version=f"1.{group[-1]}.0") for group in groups}
+        results = dict(zip(groups, run_templates(list(calls.values()), access=Access.EVERYTHING), strict=True))
+        errors = {group: explain_error(own.error, local, values) for group, own in results.items() if own.error}
+        self.refusal = helm.describe_failure(errors, len(groups)) if errors else ""
+        """Helm's reason, if ``kubeVersion`` excludes a version."""
+        self._require_output(list(results.values()), minors)
+        outputs = {group: result.output for group, result in results.items() if not result.error}
+        self._call = calls[max(outputs)]
+        self._by_source = group_pairs(helm.merge_versions(outputs))
+        # A chart that cannot be downloaded counts as unreadable.
+        self._archive = b"" if local else _pull(name)
+        self.templates = ChartTemplates(local or Chart.unpack(Location(name), self._archive))
+        self._excluded = accounting.list_excluded(self.templates, selection.listing.exclusions)
+        included = [texts for source, texts in self._by_source.items() if source not in self._excluded]
         self.manifests = "".join(text for texts in included for text in texts)
 
-    def list_unevaluated(self) -> list[Unevaluated]:
+    def _require_output(self, results: Sequence[ToolResult], minors: helm.Minors) -> None:
+        errors = [result.error for result in results if result.error]
+        is_partial = len(errors) < len(results)
+        if is_partial and all("kubeVersion" in error for error in errors):
+            return
+        message = f"helm cannot render {self._name}: {self.refusal}"
+        if not any(result.has_run for result in results):
+            message += f"; render it elsewhere (helm template CHART | lab scan -), or {INSTALLATIONS[CHART]}"
+        elif len(minors) > 1 and (is_partial or "kubeVersion" in message):
+            message += "; name your version with --cluster-version"
+        raise UsageError(message)
+
+    def list_unevaluated(self) -> list[Unjudged]:
         """Return the templates whose pods were not rendered."""
         command = shlex.join(["lab", "scan", f"--helm={format_argument(self._name)}", "--values=VALUES.yaml"])
-        return list(accounting.describe(self.templates, self.output.by_source, self._excluded, command))
+        return list(accounting.describe(self.templates, self._by_source, self._excluded, command))
 
     def prepare_trials(self, stack: ExitStack) -> OtherValues:
         """Return its trials. They may use a temporary copy, which lasts as long as ``stack``."""
-        path = stack.enter_context(copies.complete(self.templates.chart)) or os.path.abspath(self._name)
+        call = self._call
         if self._archive:
             stack.enter_context(interrupt_on_signal())
-            path = os.path.join(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-chart-")), "chart.tgz")
-            Path(path).write_bytes(self._archive)
-        command = ["helm", "template", path, "--name-template=release", helm.format_version_flag(self.output.minors)]
-        if self._namespace:
-            command.append(f"--namespace={self._namespace}")
-        return OtherValues(self.templates, command, self.output.by_source, self._excluded, self._namespace, stack)
+            path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-chart-")), "chart.tgz")
+            path.write_bytes(self._archive)
+            call = replace(call, chart=str(path))
+        return OtherValues(self.templates, call, self._by_source, self._excluded)
+
+
+def _pull(chart: str) -> bytes:
+    """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
+    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+        [result] = run_all([["helm", "pull", f"--destination={folder}", "--", chart]], access=Access.EVERYTHING)
+        archives = list(Path(folder).iterdir())
+        return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""

@@ -16,7 +16,7 @@ import re
 import shlex
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -28,14 +28,14 @@ from lab.manifest.workloads import Workload, get_namespace
 from lab.tools.common import programs
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.fragments import mentions_pods
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
-from lab.tools.helm import command as helm
-from lab.tools.helm import copies
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.helm import versions as helm
 from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
 from lab.tools.helm.coverage import ChartTemplates, Outputs, Template
 from lab.tools.helm.documents import Document
 from lab.tools.helm.switches import Settings, Switches
+from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 from lab.tools.scan.facts import EMPTY_BLOCK
 from lab.tools.scan.templates import diagnose_chart, find_block_includes, find_blocks, locate_in_chart
@@ -67,21 +67,19 @@ class _Reading(NamedTuple):
 
 
 class OtherValues:
-    """The trials of one chart. ``command`` renders it with its default values, and has printed ``defaults``."""
+    """The trials of one chart. ``call`` renders it with its default values, and has printed ``defaults``."""
 
     def __init__(
         self,
         templates: ChartTemplates,
-        command: Sequence[str],
+        call: TemplateCall,
         defaults: Outputs,
         excluded: Collection[str],
-        namespace: str | None,
-        stack: ExitStack,
     ) -> None:
         self.templates = templates
-        self._command = command
+        self._call = call
         self._defaults = defaults
-        self._namespace = namespace
+        self._namespace = call.namespace
         self._sources = {name: entry for name, entry in templates.by_source.items() if name not in excluded}
         self._switches = Switches(templates.chart)
         self._printed = {source: list(texts) for source, texts in defaults.items()}
@@ -93,8 +91,7 @@ class OtherValues:
         self._reductions = 0
         generators = [entry for entry in templates.by_source.values() if _KEY_GENERATOR.search(entry.text)]
         generators = [entry for entry in generators if "define" not in entry.text and not entry.chart.is_packed]
-        emptied = {entry.location for entry in generators if not self._list_pod_documents(entry)}
-        self._keyless_copy = stack.enter_context(copies.complete(templates.chart, emptied)) if emptied else None
+        self._emptied = frozenset(entry.location for entry in generators if not self._list_pod_documents(entry))
 
     def plan(self) -> list[Settings]:
         """Return what to try next: first all switches, then what the text suggests, and parts of refused sets."""
@@ -116,16 +113,15 @@ class OtherValues:
             for document in self._list_pod_documents(template):
                 yield self._switches.suggest(template.path, document.controls or ())
 
-    def format_command(self, settings: Settings, *, is_search: bool = False) -> list[str]:
-        """Return the command that renders the chart with some settings. A search may use the copy without keys."""
-        path = (is_search and self._keyless_copy) or self._command[2]
-        return ["helm", "template", path, *self._command[3:], *(f"--set={setting}" for setting in settings)]
+    def build_call(self, settings: Settings, *, is_search: bool = False) -> TemplateCall:
+        """Return the call that renders the chart with some settings. A search generates no keys."""
+        return replace(self._call, settings=settings, emptied=self._emptied if is_search else frozenset())
 
     def record(self, settings: Settings, result: programs.ToolResult) -> None:
         """Take note of what helm has printed. Only the unchanged chart can give a finding or an error."""
         has_finding = any(self._read(*output).findings for output in self._list_pod_outputs(result))
-        if self._keyless_copy and (has_finding or result.error):
-            [result] = programs.run_all([self.format_command(settings)], may_blame_helm=False)
+        if self._emptied and (has_finding or result.error):
+            [result] = run_templates([self.build_call(settings)], may_blame_helm=False)
         if result.error:
             self._retries += _list_retries(settings, result.error)
         for source, text in self._list_pod_outputs(result):
@@ -175,7 +171,7 @@ class OtherValues:
     def _has_shown_block(self, source: str) -> bool:
         return any(self._read(source, text).has_block for text in self._printed.get(source, ()))
 
-    def conclude(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis | Unevaluated]:
+    def conclude(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis | Unjudged]:
         """Return the possible findings that the diagnoses of the default output lack, and what remains open."""
         reported = [entry for entry in known if entry.affected is not False or entry.after_upgrade]
         seen = {_Identity(entry.template, entry.kind, entry.name) for entry in known if entry.reason == EMPTY_BLOCK}
@@ -211,7 +207,7 @@ class OtherValues:
         if self._reductions == MAX_REDUCTIONS:
             return False
         self._reductions += 1
-        [result] = programs.run_all([self.format_command(settings)], may_blame_helm=False)
+        [result] = run_templates([self.build_call(settings)], may_blame_helm=False)
         texts = dict(helm.merge_versions({(): result.output}))
         finding = self._read(identity.source, texts.get(identity.source, "")).findings.get(identity)
         return finding is not None and finding.affected == self._found[identity][1].affected
@@ -230,7 +226,7 @@ class OtherValues:
 
     def _check_lines(
         self, findings: Sequence[ScanDiagnosis], exclusions: Exclusions
-    ) -> Iterator[ScanDiagnosis | Unevaluated]:
+    ) -> Iterator[ScanDiagnosis | Unjudged]:
         """Yield the suspicious blocks that no rendering has shown, as possible findings or as not evaluated."""
         unreached = self.list_unreached()
         located = {line for finding in findings for line in (finding.location, *finding.sources)}
@@ -249,7 +245,7 @@ class OtherValues:
                 note = f"{diagnosis.note}, but none of the values that the lab tried render it"
                 yield replace(diagnosis, note=self._add_advice(note))
             elif location not in unreached and not any(map(self._has_shown_block, sources)):
-                yield Unevaluated(UnevaluatedReason.BLOCK, self._format_scan(), location.name, title=location.member)
+                yield Unjudged(Gap.BLOCK, location.name, title=location.member, command=self._format_scan())
 
     def _add_advice(self, note: str) -> str:
         return printable(f"{note}; for a definite answer: {self._format_scan()}")
@@ -262,8 +258,8 @@ class OtherValues:
 def try_all(charts: Sequence[OtherValues]) -> None:
     """Render charts in rounds, until none has values left to try."""
     while trials := [(chart, settings) for chart in charts for settings in chart.plan()]:
-        commands = [chart.format_command(settings, is_search=True) for chart, settings in trials]
-        results = programs.run_all(commands, may_blame_helm=False)
+        calls = [chart.build_call(settings, is_search=True) for chart, settings in trials]
+        results = run_templates(calls, may_blame_helm=False)
         for (chart, settings), result in zip(trials, results, strict=True):
             chart.record(settings, result)
         charts = list(dict.fromkeys(chart for chart, _ in trials))

@@ -16,8 +16,8 @@ from lab.manifest.read import (
     format_path,
 )
 from lab.manifest.workloads import Object, Workload
-from lab.tools.inputs.quantities import fill_placeholders, find_invalid_quantity
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.quantities import fill_placeholders, find_invalid_quantity
 from lab.tools.scan.answer import Report
 from lab.tools.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster, diagnose, format_title
@@ -30,15 +30,15 @@ _CERTAINTY = {False: 0, None: 1, True: 2}
 class PodDiagnoses:
     """Collects diagnoses in input order, and counts the pod specs in a report."""
 
-    def __init__(self, walker: Walker, report: Report) -> None:
-        self._walker = walker
+    def __init__(self, finder: PodFinder, report: Report) -> None:
+        self._finder = finder
         self._report = report
         self.gitlab = RunnerContext()
         self.cluster_ranges: dict[str, list[Object]] = {}
         self.places: set[tuple[str, str | None]] = set()
         """The file and namespace of all pod specs."""
         self.count = 0
-        self._trials = Trials(walker.scopes)
+        self._trials = Trials(finder.scopes)
         self._results: list[ScanDiagnosis | Workload] = []
         """A workload waits for the LimitRanges that may come later in the input."""
 
@@ -73,14 +73,14 @@ class PodDiagnoses:
 
     def _diagnose_placed(self, workload: Workload) -> ScanDiagnosis | None:
         """Diagnose a workload with the LimitRanges that reach it, and then with those that might."""
-        placements = self._walker.place(workload.item.file, workload.namespace)
+        placements = self._finder.place(workload.item.file, workload.namespace)
         variants = [replace(workload, context=entry.context, placed_in=entry.namespace) for entry in placements]
         chosen = _select_affected(variants or [workload])
         diagnosis = self._diagnose(chosen)
         if diagnosis is None:
             return None
         if diagnosis.affected and diagnosis.defaults:
-            warnings = self._walker.scopes.describe_spread(chosen.item.file, chosen.namespace, chosen.context)
+            warnings = self._finder.scopes.describe_spread(chosen.item.file, chosen.namespace, chosen.context)
             return replace(diagnosis, warning=printable("; ".join(warning.text for warning in warnings)))
         if diagnosis.affected is not False or diagnosis.after_upgrade:
             return diagnosis
@@ -105,7 +105,7 @@ class PodDiagnoses:
         return [decided.get(index, diagnosis) for index, diagnosis in enumerate(diagnoses)]
 
     def _list_runner_trials(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
-        placements = self._walker.place(file, namespace)
+        placements = self._finder.place(file, namespace)
         return self._trials.select(file, placements[0].namespace) if placements else []
 
     def _extend_limit_ranges(
@@ -119,7 +119,7 @@ class PodDiagnoses:
 
     def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
         limit_ranges: list[Object] = []
-        placements = self._walker.place(file, namespace)
+        placements = self._finder.place(file, namespace)
         if placements:
             limit_ranges += [obj for obj in placements[0].context if obj["kind"] == "LimitRange"]
         limit_ranges += self.cluster_ranges.get(str(namespace), ())

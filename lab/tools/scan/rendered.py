@@ -7,9 +7,9 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from lab.tools.common.unevaluated import Unevaluated
+from lab.tools.common.gaps import Unjudged
 from lab.tools.helm import charts
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
 from lab.tools.scan.answer import Report
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
 
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 class RenderedFindings:
     """Changes the diagnoses of a report. A scan that renders nothing imports none of the code for that."""
 
-    def __init__(self, walker: Walker, report: Report) -> None:
-        self._walker = walker
+    def __init__(self, finder: PodFinder, report: Report) -> None:
+        self._finder = finder
         self._report = report
         self.named: dict[str, NamedChart] = {}
         """The charts of ``--helm``, by the name under which their output is read."""
@@ -50,7 +50,7 @@ class RenderedFindings:
 
     def _keep_plain_findings(self, plain: Sequence[ScanDiagnosis]) -> None:
         """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
-        rendering = self._walker.rendering
+        rendering = self._finder.rendering
         if rendering is None:
             return
         from lab.tools.scan import carryover, markers
@@ -60,13 +60,13 @@ class RenderedFindings:
         for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.is_chart:
-                diagnosis = locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
+                diagnosis = locate_in_chart(diagnosis, self._finder.charts.open(unit.root))
             diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
         self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
 
     def _try_other_values(self) -> None:
         """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
-        if not self.named and not (self._walker.rendering and self._walker.rendering.list_charts()):
+        if not self.named and not (self._finder.rendering and self._finder.rendering.list_charts()):
             return
         from lab.tools.scan.other_values import try_all
 
@@ -82,36 +82,35 @@ class RenderedFindings:
     def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
         """Yield the trials of each chart without values of the user, and the files that its output is read as."""
         from lab.tools.helm.accounting import list_excluded
-        from lab.tools.inputs.render import list_commands
         from lab.tools.scan.other_values import OtherValues
 
         for file, named in self.named.items():
             if not named.has_values:
                 yield named.prepare_trials(stack), [file]
-        rendering = self._walker.rendering
+        rendering = self._finder.rendering
         if rendering is None:
             return
         for unit in rendering.list_charts():
-            templates = self._walker.charts.open(unit.root)
-            excluded = list_excluded(templates, self._walker.exclusions)
-            if not self._walker.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+            templates = self._finder.charts.open(unit.root)
+            excluded = list_excluded(templates, self._finder.exclusions)
+            if not self._finder.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
                 sources = templates.by_source.items()
-                excluded |= {name for name, entry in sources if not self._walker.is_listed(entry.location.file)}
-            command = list_commands(unit, self._walker.charts, stack)[-1]
-            yield OtherValues(templates, command, unit.by_source, excluded, self._report.namespace, stack), unit.outputs
+                excluded |= {name for name, entry in sources if not self._finder.is_listed(entry.location.file)}
+            assert unit.call is not None
+            yield OtherValues(templates, unit.call, unit.by_source, excluded), unit.outputs
 
     def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
         from lab.tools.scan.templates import diagnose_chart
 
         known = [entry for entry in self._report.diagnoses if entry.file in files and entry.template]
-        entries = chart.conclude(known, self._walker.exclusions)
+        entries = chart.conclude(known, self._finder.exclusions)
         replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
         kept = [entry for entry in self._report.diagnoses if _is_decided(entry) or entry.location not in replaced]
         decided = {entry.location for entry in kept if entry.line}
         self._report.diagnoses = kept
         for entry in entries:
-            if isinstance(entry, Unevaluated):
-                self._walker.recorder.add(entry)
+            if isinstance(entry, Unjudged):
+                self._finder.recorder.add(entry)
             elif entry.location not in decided:
                 kept.append(adjust_to_cluster(entry, self._report.minor))
 

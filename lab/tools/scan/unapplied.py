@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from lab.core.texts import printable
 from lab.rules.cgroups import BEST_EFFORT
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
 from lab.tools.scan.advice import REMOVE_BLOCK
 from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster
 from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
@@ -31,12 +31,12 @@ def mark_possible(diagnosis: ScanDiagnosis, note: str, minor: int | None) -> Sca
     return adjust_to_cluster(possible, minor)
 
 
-def mark_possible_if_unapplied(diagnosis: ScanDiagnosis, walker: Walker, minor: int | None) -> ScanDiagnosis:
+def mark_possible_if_unapplied(diagnosis: ScanDiagnosis, finder: PodFinder, minor: int | None) -> ScanDiagnosis:
     """Make a pod a possible finding if a kustomization, Argo CD or Flux may give it requests."""
     if diagnosis.file == "cluster" or diagnosis.stored or not lacks_only_requests(diagnosis):
         return diagnosis
     for file in (diagnosis.file, *(source.file for source in diagnosis.sources)):
-        if place := walker.find_unapplied(file, diagnosis.kind, diagnosis.name or ""):
+        if place := finder.find_unapplied(file, diagnosis.kind, diagnosis.name or ""):
             note = f"it requests nothing, but `{printable(place)}` was not applied and may add requests"
             return mark_possible(diagnosis, note, minor)
     return diagnosis

@@ -24,7 +24,7 @@ from lab.manifest.workloads import (
     get_mapping,
     get_namespace,
 )
-from lab.tools.inputs.scope import cite, select_security_labels
+from lab.tools.pods.scope import cite, select_security_labels
 from lab.tools.tryout import namespaces
 from lab.tools.tryout.namespaces import ADMITTING, get_name
 from lab.tools.tryout.rollouts import has_controller_among, select_rollout

@@ -9,7 +9,7 @@ from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import group_changes
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.verdict import Verdict
-from lab.tools.tryout.pod_changes import PodChanges, identify_place
+from lab.tools.tryout.pod_changes import PodChanges, identify_workload
 
 
 def drop_all(verdict: Verdict) -> Verdict:
@@ -22,10 +22,10 @@ def drop_measured(verdict: Verdict, pods: Sequence[PodChanges]) -> Verdict:
     measured = set()
     for changes in pods:
         changed = [owner for entry in changes.entries if entry.effect is Effect.CLASS for owner, _ in entry.members]
-        measured |= {(changes.before, changes.now, identify_place(owner)) for owner in changed}
+        measured |= {(changes.before, changes.now, identify_workload(owner)) for owner in changed}
 
     def is_unmeasured(comparison: Comparison, change: Change) -> bool:
-        return (comparison.before, comparison.now, identify_place(change.owner)) not in measured
+        return (comparison.before, comparison.now, identify_workload(change.owner)) not in measured
 
     return _filter(verdict, is_unmeasured)
 

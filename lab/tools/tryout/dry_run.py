@@ -19,7 +19,7 @@ from lab.stages.common.admission import format_claim_rejection, format_rejection
 from lab.stages.common.quota_records import EXCEEDED
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
-from lab.tools.inputs.scope import select_security_labels
+from lab.tools.pods.scope import select_security_labels
 from lab.tools.tryout.namespaces import get_name, merge_warnings
 from lab.tools.why.computing import explain_stored
 from lab.tools.why.terminal import show_caveats

@@ -5,43 +5,30 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.experiment import Experiment
 from lab.experiment.cases import OwnerRejection
 from lab.kubernetes.replies import Cause
 from lab.manifest.owners import is_partial
 from lab.manifest.pods import make_pod_name
-from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload
+from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload, get_name
 from lab.tools.check.answers import Answer, Outcome
-from lab.tools.check.parts import get_name, name_derived
-from lab.tools.check.planning import Submission
-from lab.tools.inputs.scope import cite
+from lab.tools.check.pods import POD
+from lab.tools.pods.scope import Located, cite
 
 _VALIDATION = (Outcome.JUDGED, Outcome.NOT_VALIDATED)
 _CLASS_FIELDS = {"PriorityClass": "priorityClassName", "RuntimeClass": "runtimeClassName"}
 
 
 class VersionAnswers:
-    """The answers of one version, by the content of their objects."""
+    """The answers of one version, by the keys of their objects."""
 
-    def __init__(self, submissions: Sequence[Submission], answers: Mapping[str, Answer]) -> None:
+    def __init__(self, answers: Mapping[str, Answer]) -> None:
         self._answers = answers
-        self._by_title = group_pairs(((entry.obj["kind"], get_name(entry.obj)), entry) for entry in submissions)
-
-    def _find_key(self, obj: Object, *, is_rendered: bool = False) -> str:
-        """A chart can put random values into each rendering. Its first one has the default values."""
-        namesakes = self._by_title.get((obj.get("kind"), get_name(obj)), [])
-        equal = [entry for entry in namesakes if entry.obj == obj]
-        candidates = equal or (namesakes if is_rendered else [])
-        return candidates[0].key if candidates else ""
-
-    def _find_workload_key(self, workload: Workload) -> str:
-        return self._find_key(workload.owner, is_rendered=workload.item.text is None)
 
     def find_rejection(self, workload: Workload) -> OwnerRejection | None:
         """Return why a workload is rejected. Its pod runs in a namespace of the lab, so its own does not count."""
-        answer = self._answers.get(self._find_workload_key(workload))
+        answer = self._answers.get(workload.key)
         if answer is None or answer.outcome not in _VALIDATION:
             return None
         reasons = [cause.text for cause in answer.causes if cause.field != "metadata.namespace"]
@@ -50,13 +37,12 @@ class VersionAnswers:
 
     def find_class(self, workload: Workload) -> str | None:
         """Return the class of a workload's pod."""
-        key = self._find_workload_key(workload)
-        answer = self._answers.get(key if workload.is_pod else name_derived(key, "pod"))
+        answer = self._answers.get(workload.key if workload.is_pod else workload.key + POD)
         return answer.qos if answer else None
 
     def is_invalid(self, obj: Object) -> bool:
         """Return whether a node could not create an object. It keeps only the name of its metadata."""
-        answer = self._answers.get(self._find_key(obj))
+        answer = self._answers.get(obj.key) if isinstance(obj, Located) else None
         return answer is not None and answer.outcome in _VALIDATION and any(map(_is_kept, answer.causes))
 
     def hand_over(self, cell: Cell, experiment: Experiment, workloads: Sequence[Workload]) -> None:

@@ -8,9 +8,11 @@ from dataclasses import dataclass, replace
 from lab.manifest.workloads import ACCOUNT
 from lab.tools.common.accounting import show_last_line, show_problems, show_unevaluated, warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.unevaluated import UnevaluatedReason
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Walker
+from lab.tools.common.gaps import Gap
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import collect_workloads
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputReader, InputSelection
 from lab.tools.tryout import dry_run
 from lab.tools.tryout.request import TryFlags
 
@@ -23,17 +25,19 @@ class Live:
 
     def run(self, flags: TryFlags) -> int:
         """Print the answer, and return the exit code. Here, -n only selects where the dry run takes place."""
-        minors = (dry_run.read_minor(self.kubectl_flags),) if flags.render else ()
+        versions = [f"1.{dry_run.read_minor(self.kubectl_flags)}.0"] if flags.render else []
         exclusions = Exclusions(flags.exclude, flags.paths)
-        kinds = (ACCOUNT, "Namespace")
-        walker = Walker(flags.paths, "try", None, kinds, render=flags.render, minors=minors, exclusions=exclusions)
-        workloads = collect_workloads(walker, walker.stream(), walker.listing.name)
-        show_problems(walker.problems)
+        selection = InputSelection(
+            listing=Listing(flags.paths, exclusions), renders=flags.render, downloader=flags.downloader
+        )
+        finder = PodFinder(InputReader(selection), "try", (ACCOUNT, "Namespace"), versions=versions)
+        workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
+        show_problems(finder.problems)
         warn_about_unused_patterns(exclusions)
         if flags.namespace:
             workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
-        code = dry_run.dry_run(workloads, self.kubectl_flags, walker.scopes.objects)
-        skipped = [entry for entry in walker.unevaluated if entry.reason is not UnevaluatedReason.ADMISSION]
+        code = dry_run.dry_run(workloads, self.kubectl_flags, finder.scopes.objects)
+        skipped = [entry for entry in finder.unevaluated if entry.gap is not Gap.ADMISSION]
         show_unevaluated(skipped)
-        show_last_line(skipped, walker.omissions)
+        show_last_line(skipped, finder.omissions)
         return code

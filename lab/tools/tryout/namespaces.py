@@ -9,7 +9,7 @@ from lab.core.model import JSON
 from lab.experiment import NAMESPACE
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
-from lab.tools.inputs.scope import cite
+from lab.tools.pods.scope import cite
 
 ADMITTING = ("Namespace", "ResourceQuota")
 """These judge the original pods in a namespace of their own."""

@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from lab.core.files import write_atomically
 from lab.core.model import Cell
 from lab.runner.plan import new_run_id
-from lab.terminal import console
-from lab.tools.check.answers import format_answers
+from lab.tools.check.answers import Answer, format_answers
+from lab.tools.check.pairing import pair_parts
 from lab.tools.check.results import Exchange
-from lab.tools.check.servers import Servers
 from lab.tools.check.verdict import Verdict
 from lab.tools.tryout.judged import Judged, VersionAnswers
 from lab.tools.tryout.reading import TryInput
@@ -28,21 +27,22 @@ class Checked:
     judged: Judged
 
 
-def ask_locally(trial: Trial, source: TryInput) -> dict[Cell, Exchange]:
-    """Ask the API servers that `lab check` asks."""
-    return Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say).ask(trial.cells, source.objects)
-
-
 def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
     """Reach the verdict, and store the answers. Raise UsageError if there was nothing to answer for."""
     verdict = Verdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
     if not source.workloads:
         if not verdict.measure_coverage().total:
             source.require_anything()
-        verdict.require_objects(source.walker.listing.name, trial.flags.namespace)
+        verdict.require_objects(source.finder.listing.name, trial.flags.namespace)
     if trial.flags.results:
         run = trial.flags.results / RAW_FOLDER / new_run_id()
         for cell, exchange in exchanges.items():
             write_atomically(run / f"{cell.name}.jsonl", format_answers(exchange.answers))
-    by_version = {cell: VersionAnswers(own.questions.submissions, own.answers) for cell, own in exchanges.items()}
+    answers: dict[Cell, dict[str, Answer]] = {cell: {} for cell in exchanges}
+    # A generated name gives an object another key on each version.
+    for copies in pair_parts({cell: own.questions.parts for cell, own in exchanges.items()}):
+        for cell, part in copies.items():
+            if answer := exchanges[cell].answers.get(part.key):
+                answers[cell] |= {copy.key: answer for copy in copies.values()}
+    by_version = {cell: VersionAnswers(own) for cell, own in answers.items()}
     return Checked(verdict=verdict, judged=Judged(trial.cells, by_version))

@@ -23,6 +23,7 @@ from lab.report.subjects import NODE, Subject
 from lab.results.reading import Reading
 from lab.stages.kernel import read_failures
 from lab.tools.check.comparing import Comparison
+from lab.tools.check.pods import POD
 from lab.tools.tryout.output.advice import Answer, describe_answer
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations
@@ -79,7 +80,7 @@ def describe_pod(workload: Workload, title: str) -> Subject:
 
     item = workload.item
     manifest = {"spec": dict(workload.spec)}
-    key = make_pod_name(workload)
+    key = workload.key + POD if workload.key else make_pod_name(workload)
     return Subject(name=title, file=item.file, line=item.first_line, manifest=manifest, locate=locate, key=key)
 
 
@@ -139,15 +140,15 @@ def _is_about_the_input(quantity: Quantity, pods: Mapping[str, Subject], is_watc
     return quantity.key[1] in pods and answer.request.source is not Source.WORKLOAD and not is_momentary
 
 
-def identify_place(subject: Subject) -> Hashable:
-    """Return what a measured pod has in common with its workload in the check."""
-    return subject.file, subject.line, subject.name.partition(" (")[0]
+def identify_workload(subject: Subject) -> Hashable:
+    """Return the key of a workload, also for its pod."""
+    return subject.key.removesuffix(POD)
 
 
 def _identify(change: Change) -> Hashable:
     """A field of the pod has a longer path in the workload."""
     field = "" if change.effect in _ABOUT_THE_WHOLE else change.topic.rpartition(".")[2]
-    return identify_place(change.owner), change.effect, field
+    return identify_workload(change.owner), change.effect, field
 
 
 def _is_repeated(quantity: Quantity, said: set[Hashable]) -> bool:

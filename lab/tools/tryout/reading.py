@@ -1,19 +1,25 @@
-"""Read the input of `lab try`: its objects as `lab check` does, and its pods as `lab why` does."""
+"""Read the input of `lab try`, and find its workloads among the objects that the API servers get."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from lab.core.model import EXIT_USAGE, UsageError
+from lab.core.model import EXIT_USAGE, Cell, UsageError
 from lab.core.version import Version
 from lab.manifest.workloads import Workload
-from lab.tools.check.reading import Input, Selection, read_input, require_namespace, require_paths
+from lab.tools.check.gap_list import describe_unjudged
+from lab.tools.check.results import Exchange
 from lab.tools.check.wording import WORDS
 from lab.tools.common.accounting import show_problems, warn_about_unused_patterns
 from lab.tools.common.exclusions import Exclusions
-from lab.tools.inputs.load import place_workloads, require_workloads
-from lab.tools.inputs.walk import Walker
+from lab.tools.common.gaps import Unjudged
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import place_workloads, require_workloads
+from lab.tools.reader.file_parts import InputParts
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.rendering import ChartRendering
+from lab.tools.reader.walk import InputReader, InputSelection, require_namespace, require_paths
 from lab.tools.tryout.trial import Trial
 from lab.tools.tryout.unmeasured import Unmeasured
 
@@ -22,57 +28,65 @@ from lab.tools.tryout.unmeasured import Unmeasured
 class TryInput:
     """The ``objects`` for the API servers, and the ``workloads`` for the nodes."""
 
-    objects: Input
+    objects: InputParts
     workloads: Sequence[Workload]
     unmeasured: Sequence[Unmeasured]
-    walker: Walker
+    finder: PodFinder
 
     @property
     def has_errors(self) -> bool:
         """Whether a part that may have a pod cannot be read."""
-        return any(not problem.harmless for problem in self.walker.problems)
+        return any(not problem.harmless for problem in self.finder.problems)
 
     def require_anything(self) -> None:
         """Raise UsageError unless it has a pod. Call this if it has turned out to have no object."""
-        require_workloads(self.walker, self.workloads, self.workloads, self.walker.listing.name)
+        require_workloads(self.finder, self.workloads, self.workloads, self.finder.listing.name)
 
 
-def read(trial: Trial) -> TryInput:
-    """Return the input. Raise UsageError if it has nothing that the mode can answer for."""
+def read(trial: Trial) -> InputReader:
+    """Return the reader of the input, or raise UsageError for its arguments."""
     flags = trial.flags
     require_paths(flags.paths)
     require_namespace(flags.namespace or None)
-    releases = {cell.minor: Version.parse(cell.version).upstream.removeprefix("v") for cell in trial.cells}
-    exclusions = Exclusions(flags.exclude, flags.paths)
-    walker = Walker(
-        flags.paths,
-        "try",
-        flags.namespace,
-        trial.mode.context_kinds,
-        render=flags.render,
-        minors=tuple(sorted(releases)),
-        releases=releases,
-        exclusions=exclusions,
+    listing = Listing(flags.paths, Exclusions(flags.exclude, flags.paths))
+    return InputReader(
+        InputSelection(
+            listing=listing,
+            namespace=flags.namespace,
+            renders=flags.render,
+            is_exhaustive=True,
+            downloader=flags.downloader,
+        )
     )
-    found = list(walker.stream())
-    placed = place_workloads(walker, found)
-    selection = Selection(listing=walker.listing, namespace=flags.namespace, renders=flags.render)
-    objects = read_input(selection, lambda: "kubectl")
+
+
+def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges: Mapping[Cell, Exchange]) -> TryInput:
+    """Return the input with its workloads. Raise UsageError if it has nothing that the mode can answer for."""
+    served: dict[tuple[str, int], ChartRendering] = {}
+    for cell, exchange in exchanges.items():
+        defaults = [own for own in exchange.questions.renderings if not own.job.variant.files]
+        served |= {(own.job.chart.folder, cell.minor): own for own in defaults}
+    cells = sorted(trial.cells, key=lambda cell: cell.minor)
+    versions = [Version.parse(cell.version).upstream.removeprefix("v") for cell in cells]
+    finder = PodFinder(reader, "try", trial.mode.context_kinds, versions=versions, served=served)
+    found = list(finder.stream())
+    placed = place_workloads(finder, found)
     if not objects.has_objects:
-        _explain_lack_of_objects(objects, walker, found)
+        _explain_lack_of_objects(objects, finder, found)
     if trial.mode.needs_pods or not objects.has_objects:
-        require_workloads(walker, found, placed, walker.listing.name)
-    walker.skip_context()
-    unreadable = {part.file for part in objects.parts if part.gap and part.gap.fails()}
-    show_problems(problem for problem in walker.problems if problem.file not in unreadable)
-    warn_about_unused_patterns(exclusions)
+        require_workloads(finder, found, placed, finder.listing.name)
+    finder.skip_context()
+    unreadable = {part.file for part in objects.parts if isinstance(part, Unjudged) and part.gap.fails()}
+    show_problems(problem for problem in finder.problems if problem.file not in unreadable)
+    warn_about_unused_patterns(finder.exclusions)
     elsewhere = [] if placed else found
     unmeasured = [Unmeasured(workload, "it is not in the namespace of -n", EXIT_USAGE) for workload in elsewhere]
-    return TryInput(objects=objects, workloads=trial.mode.select(placed), unmeasured=unmeasured, walker=walker)
+    return TryInput(objects=objects, workloads=trial.mode.select(placed), unmeasured=unmeasured, finder=finder)
 
 
-def _explain_lack_of_objects(objects: Input, walker: Walker, found: Sequence[Workload]) -> None:
-    """Raise UsageError with the reasons of the check, unless the walk for pods has any of its own."""
-    lines = [f"  {part.subject.cite()}: {WORDS[part.gap].reason}" for part in objects.parts if part.gap]
-    if lines and not (found or walker.unevaluated or walker.problems):
-        raise UsageError("\n".join([f"{walker.listing.name}: no object can be judged as it is:", *lines]))
+def _explain_lack_of_objects(objects: InputParts, finder: PodFinder, found: Sequence[Workload]) -> None:
+    """Raise UsageError with the reasons of the check, unless the search for pods has any of its own."""
+    parts = [own if isinstance(own, Unjudged) else own.leave_unjudged(own.gap) for own in objects.parts if own.gap]
+    lines = [f"  {describe_unjudged(part)}: {WORDS[part.gap].reason}" for part in parts]
+    if lines and not (found or finder.unevaluated or finder.problems):
+        raise UsageError("\n".join([f"{finder.listing.name}: no object can be judged as it is:", *lines]))

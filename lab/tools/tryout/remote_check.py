@@ -16,10 +16,10 @@ from lab.tools.check.answers import format_answers, parse_answers
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.installing import remove_all
 from lab.tools.check.planning import Submission, plan_questions
-from lab.tools.check.reading import Input
 from lab.tools.check.rendering import render_charts
 from lab.tools.check.results import Exchange
 from lab.tools.check.submitting import submit
+from lab.tools.reader.file_parts import InputParts
 from lab.tools.tryout.judged import VersionAnswers
 from lab.tools.tryout.planning import Group
 from lab.tools.tryout.run import Ran
@@ -32,7 +32,7 @@ Version 2 left out what an overlay repeats, and named every release ``release-na
 """
 
 
-def add_stage(group: Group, source: Input) -> Group:
+def add_stage(group: Group, source: InputParts) -> Group:
     """Return a group whose nodes first judge the objects. All but the charts is planned before a node costs money."""
     planned = dict.fromkeys(group.plan.cells, plan_questions(source).submissions)
     collect = partial(_collect, planned, source, group.submitted)
@@ -41,7 +41,7 @@ def add_stage(group: Group, source: Input) -> Group:
 
 
 def _collect(
-    planned: Mapping[Cell, Sequence[Submission]], source: Input, workloads: Sequence[Workload], ctx: StageContext
+    planned: Mapping[Cell, Sequence[Submission]], source: InputParts, workloads: Sequence[Workload], ctx: StageContext
 ) -> None:
     cell = ctx.cluster.cell
     discovery = Discovery.read(ctx.kubectl)
@@ -54,10 +54,10 @@ def _collect(
         ctx.save(dry_run.FILE, format_answers(answers))
     finally:
         remove_all(ctx.kubectl)
-    VersionAnswers(submissions, answers).hand_over(cell, ctx.experiment, workloads)
+    VersionAnswers(answers).hand_over(cell, ctx.experiment, workloads)
 
 
-def read_exchanges(results: Sequence[Ran], source: Input) -> dict[Cell, Exchange]:
+def read_exchanges(results: Sequence[Ran], source: InputParts) -> dict[Cell, Exchange]:
     """Return what each node was asked and has answered. Charts are rendered again, so that no Secret is stored."""
     exchanges = {}
     for reading in (reading for ran in results for reading in ran.stored[dry_run.STAGE.name]):

@@ -51,7 +51,7 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
 
     if trial.flags.gates:
         console.show(f"With {', '.join(trial.flags.gates)}:")
-    opening.show(verdict, changes, source.walker.exclusions, len({pod.workload.number for pod in missing}))
+    opening.show(verdict, changes, source.finder.exclusions, len({pod.workload.number for pod in missing}))
     _show_invalid(plan, checked)
     codes = [code for ran in results for code in _show_group(trial, ran, changes)]
     errors = _list_errors(plan, results)
@@ -61,7 +61,7 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     for message in errors:
         console.print_error(message)
     unmeasured.show(missing, checked.judged, errors)
-    show_unevaluated(entry for entry in source.walker.unevaluated if entry.reason in ABOUT_PODS)
+    show_unevaluated(entry for entry in source.finder.unevaluated if entry.gap in ABOUT_PODS)
     failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
     fails = trial.flags.strict and bool(failures)
     if fails:

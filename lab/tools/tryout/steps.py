@@ -8,13 +8,16 @@ from contextlib import ExitStack, nullcontext, redirect_stdout
 
 from lab.core.model import EXIT_UNKNOWN, Interrupted, LabError, NodeError
 from lab.terminal import console
+from lab.tools.check.servers import Servers
+from lab.tools.reader.file_parts import InputParts, read_parts
+from lab.tools.reader.walk import InputReader
 from lab.tools.tryout import objects, remote_check
 from lab.tools.tryout.choice import choose_mode
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.live import Live
 from lab.tools.tryout.output import opening
 from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
-from lab.tools.tryout.reading import TryInput, read
+from lab.tools.tryout.reading import find_pods, read
 from lab.tools.tryout.report import Report, choose_exit_code, report
 from lab.tools.tryout.request import Nodes, TryFlags
 from lab.tools.tryout.run import run_groups
@@ -35,18 +38,24 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json), ExitStack() as folders:
         with redirect_stdout(sys.stderr) if flags.as_json else nullcontext():
-            source = read(trial)
-            needs_remote_check = source.objects.has_objects and not trial.provider.is_local
+            reader = read(trial)
+            parts = read_parts(reader)
+            needs_remote_check = parts.has_objects and not trial.provider.is_local
             steps = _check_on_the_nodes if needs_remote_check else _check_first
-            document, code = steps(trial, source, folders, kept.append)
+            document, code = steps(trial, reader, parts, folders, kept.append)
         if flags.as_json:
             console.show_json(document)
     return code
 
 
-def _check_first(trial: Trial, source: TryInput, folders: ExitStack, on_kept: OnKept) -> Report:
+def _check_first(trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept) -> Report:
     """The API servers run without a node. Their verdict is printed whatever happens to the pods."""
-    checked = objects.conclude(trial, source, objects.ask_locally(trial, source))
+    # Only the pods of a chart depend on the servers. Any other problem with the pods is reported before they start.
+    source = None if parts.charts else find_pods(trial, reader, parts, {})
+    servers = Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say)
+    exchanges = servers.ask(trial.cells, parts)
+    source = source or find_pods(trial, reader, parts, exchanges)
+    checked = objects.conclude(trial, source, exchanges)
     try:
         plan = plan_pods(trial, source.workloads, checked.judged, folders)
         if plan.groups:
@@ -56,13 +65,16 @@ def _check_first(trial: Trial, source: TryInput, folders: ExitStack, on_kept: On
                 answers.hand_over(cell, group.lab.experiment, group.submitted)
         results = run_groups(plan.groups, on_kept)
     except BaseException:
-        opening.show(checked.verdict, (), source.walker.exclusions, len(source.workloads))
+        opening.show(checked.verdict, (), source.finder.exclusions, len(source.workloads))
         raise
     return report(trial, source, checked, plan, results)
 
 
-def _check_on_the_nodes(trial: Trial, source: TryInput, folders: ExitStack, on_kept: OnKept) -> Report:
+def _check_on_the_nodes(
+    trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
+) -> Report:
     """Each version gets one remote node, which judges the objects and then runs the pods."""
+    source = find_pods(trial, reader, parts, {})
     plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)
     _require_plan(plan)
     groups = list(plan.groups)

@@ -29,13 +29,13 @@ from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.validation import find_validation_errors
-from lab.tools.inputs.quantities import (
+from lab.tools.pods.quantities import (
     fill_placeholders,
     find_invalid_quantity,
     find_mapping_placeholder,
     remove_placeholders,
 )
-from lab.tools.inputs.scope import cite
+from lab.tools.pods.scope import cite
 from lab.tools.rules.limit_ranges import read_constraints
 from lab.tools.rules.notation import Notation, format_memory, get_name
 from lab.tools.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class

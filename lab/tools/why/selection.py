@@ -12,9 +12,9 @@ from lab.core.version import parse_minor
 from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.workloads import Object, Title, Workload, get_mapping
 from lab.tools.cluster.client import ClusterReader, KubectlError
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.inputs.load import list_version_warnings
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import list_version_warnings
+from lab.tools.reader.walk import InputReader, InputSelection
 from lab.tools.why.computing import FINISHED
 from lab.tools.why.incidents import Incident, is_eviction_or_oom_kill
 from lab.tools.why.inventory import PodRecord, is_named, make_record
@@ -27,7 +27,7 @@ MAX_TRIED = 3
 class PodSelection:
     """The selected pods. A cluster provides its version, and ``pod`` and its node's memory if one pod is named."""
 
-    walker: Walker = field(default_factory=Walker)
+    finder: PodFinder = field(default_factory=PodFinder)
     records: list[PodRecord] = field(default_factory=list)
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
@@ -49,37 +49,29 @@ class PodSelection:
         self.records = _add_try_commands(_mark_workloads(self.records), {}, self.kubectl_flags)
 
 
-def select_from_files(
-    paths: Sequence[str],
-    namespace: str | None,
-    name: str | None,
-    *,
-    render: bool = False,
-    minors: tuple[int, ...] = (),
-    exclusions: Exclusions | None = None,
-) -> PodSelection:
-    """Read manifests. Workloads without a namespace are placed in ``namespace``."""
-    walker = Walker(paths, "why", namespace, render=render, minors=minors, exclusions=exclusions)
-    records = [make_record(workload) for workload in walker.stream()]
+def select_from_files(selection: InputSelection, name: str | None, minors: Sequence[int]) -> PodSelection:
+    """Return the pods of some manifests. Charts are rendered for the ``minors``."""
+    finder = PodFinder(InputReader(selection), "why", versions=[f"1.{minor}.0" for minor in minors])
+    records = [make_record(workload) for workload in finder.stream()]
     records = _mark_workloads(records)
     workloads_per_file = Counter(record.file for record in records)
     if name:
         records = [record for record in records if record.has_name(name)]
-    records = _place(walker, records)
+    records = _place(finder, records)
     records = _add_try_commands(records, workloads_per_file, ())
-    args = ["lab", "try", *map(format_argument, paths)]
-    if namespace:
-        args += ["-n", namespace]
-    walker.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
-    return PodSelection(walker, records)
+    args = ["lab", "try", *map(format_argument, selection.listing.paths)]
+    if selection.namespace:
+        args += ["-n", selection.namespace]
+    finder.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
+    return PodSelection(finder, records)
 
 
-def _place(walker: Walker, records: Iterable[PodRecord]) -> list[PodRecord]:
+def _place(finder: PodFinder, records: Iterable[PodRecord]) -> list[PodRecord]:
     """Return a record for each placement, with the objects that the rules apply."""
     placed = []
     for record in records:
         kind, name = record.title
-        for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
+        for namespace, objects, warnings in finder.place(record.file, record.namespace, kind, name):
             warnings += list_version_warnings(record.minors)
             context: tuple[Object, ...] = ()
             if objects:
@@ -150,23 +142,23 @@ def select_from_cluster(
 ) -> PodSelection:
     """Read the pods of a cluster. ``name`` is that of a pod or of a controller."""
     selection = PodSelection(kubectl_flags=cluster.flags)
-    walker = selection.walker
+    finder = selection.finder
     named = []
     try:
         selection.minors = (parse_minor(cluster.get_version()),)
         pod_name = None if all_namespaces or selector else name
         pods = _fetch_pods(cluster, selector, pod_name)
-        for workload in _split_pods(walker, pods):
+        for workload in _split_pods(finder, pods):
             record = make_record(workload)
             if not name or record.has_name(name):
                 selection.records.append(record)
                 if name:
                     named.append(workload)
     except KubectlError as error:
-        walker.problems.append(Problem("cluster", None, str(error)))
+        finder.problems.append(Problem("cluster", None, str(error)))
         return selection
-    _add_limit_ranges(walker, cluster)
-    records = _place(walker, _mark_workloads(selection.records))
+    _add_limit_ranges(finder, cluster)
+    records = _place(finder, _mark_workloads(selection.records))
     selection.records = _add_try_commands(records, {}, cluster.flags)
     selection.pod = _select_only_pod(named)
     if selection.pod and (node := selection.pod.spec.get("nodeName")):
@@ -176,20 +168,20 @@ def select_from_cluster(
     return selection
 
 
-def _split_pods(walker: Walker, pods: Iterable[Object]) -> Iterator[Workload]:
+def _split_pods(finder: PodFinder, pods: Iterable[Object]) -> Iterator[Workload]:
     for pod in pods:
-        yield from walker.split(Item(value=pod, file="cluster", kind="Pod"))
+        yield from finder.split(Item(value=pod, file="cluster", kind="Pod"))
 
 
-def _add_limit_ranges(walker: Walker, cluster: ClusterReader) -> None:
+def _add_limit_ranges(finder: PodFinder, cluster: ClusterReader) -> None:
     try:
         by_namespace = cluster.list_limit_ranges()
     except KubectlError as error:
-        walker.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+        finder.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
         return
     for objects in by_namespace.values():
         for obj in objects:
-            walker.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
+            finder.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
 
 
 def _select_only_pod(pods: Sequence[Workload]) -> Workload | None:

@@ -20,11 +20,10 @@ from lab.tools.check import installing
 from lab.tools.check.answers import Outcome
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
-from lab.tools.check.reading import Selection, read_input
 from lab.tools.check.submitting import submit
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.inputs.listing import Listing
+from lab.tools.reader.file_parts import read_parts
 from tests.conftest import NEWEST, ROOT, require_version
+from tests.helpers.manifests import open_input
 from tests.helpers.servers import serve
 from tests.tools.check.samples import DEFINITION, GAUGES, write_object
 
@@ -58,7 +57,7 @@ def judge(kubectl, tmp_path):
 
     def run(*objects, client=kubectl):
         (tmp_path / "objects.json").write_text("\n".join(map(json.dumps, objects)))
-        source = read_input(Selection(listing=Listing([str(tmp_path)], Exclusions())), lambda: "kubectl")
+        source = read_parts(open_input(tmp_path, is_exhaustive=True))
         answers = submit(client, Discovery.read(kubectl), plan_questions(source).submissions)
         return [answers[part.key] for part in source.parts]
 

@@ -10,13 +10,16 @@ from hypothesis import strategies as st
 
 from lab.core.model import Cell, UsageError
 from lab.manifest.read import read as read_documents
+from lab.tools.check import gitops
 from lab.tools.check.answers import Answer
-from lab.tools.check.objects import Origin, list_parts
-from lab.tools.check.parts import Gap, Role, Unit
-from lab.tools.check.reading import Selection, read_input
-from lab.tools.common.exclusions import Exclusions
+from lab.tools.check.subjects import build_subject
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.values_files import ValuesFile
-from lab.tools.inputs.listing import Listing
+from lab.tools.reader.file_parts import read_parts
+from lab.tools.reader.objects import list_parts
+from lab.tools.reader.parts import Role, Unit
+from lab.tools.reader.walk import add_keys
+from tests.helpers.manifests import open_input
 from tests.tools.check.fakes import build_exchange
 from tests.tools.check.samples import DEFINITION, SETTINGS, join, write_chart, write_files, write_object
 
@@ -32,13 +35,13 @@ def read(tmp_path, monkeypatch):
 
     def write_and_read(files, exclude=(), **options):
         write_files(files)
-        return read_input(Selection(listing=Listing(["."], Exclusions(exclude)), **options), lambda: "kubectl")
+        return read_parts(open_input(".", exclude=exclude, is_exhaustive=True, **{"renders": True, **options}))
 
     return write_and_read
 
 
 def describe(parts):
-    return [(part.subject.cite(), part.gap) for part in parts]
+    return [(part.file if isinstance(part, Unjudged) else build_subject(part).cite(), part.gap) for part in parts]
 
 
 def render(source):
@@ -116,7 +119,7 @@ def test_without_a_build_a_kustomization_still_sets_the_namespace(read, rest, ga
         files["base/small.yaml"] = SERVICE
     service, *others = read(files, renders=False).parts
 
-    assert (service.file, service.namespace) == ("base/service.yaml", "shop")
+    assert (service.item.file, service.namespace) == ("base/service.yaml", "shop")
     assert describe(others) == gaps
 
 
@@ -161,7 +164,7 @@ def test_what_a_controller_deploys_is_named(read):
     chart = write_object("Application", "db", "argoproj.io/v1alpha1", "spec: {source: {repoURL: a, chart: db}}")
     source = write_object("Application", "web", "argoproj.io/v1alpha1", "spec: {source: {repoURL: a, path: web}}")
     parts = render(read({"a.yaml": join(release, chart, source)}))
-    assert [part.gap for part in parts] == [None, None, None, Gap.RELEASE, Gap.RELEASE, Gap.GIT_SOURCE]
+    assert [part.gap for part in gitops.list_gaps(parts, ["."])] == [Gap.RELEASE, Gap.RELEASE, Gap.GIT_SOURCE]
 
 
 def test_every_values_file_is_rendered_or_named(read):
@@ -234,8 +237,8 @@ VALUES = st.recursive(
     )
 )
 def test_every_document_with_a_header_becomes_a_part_with_a_key_of_its_own(objects):
-    origin = Origin(name="a.yaml", file="a.yaml", unit=Unit(name="a.yaml", folder="."))
-    parts = list(list_parts(read_documents(yaml.safe_dump_all(objects), "a.yaml"), origin, None))
+    documents = add_keys(read_documents(yaml.safe_dump_all(objects), "a.yaml"), "a.yaml")
+    parts = list(list_parts(documents, Unit(name="a.yaml", folder="."), Role.DEPLOYED, None))
 
     assert len({part.key for part in parts}) == len(objects)
-    assert not [part for part in parts if "{" in part.subject.cite()]
+    assert not [part for part in parts if "{" in build_subject(part).cite()]

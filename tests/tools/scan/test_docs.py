@@ -53,7 +53,6 @@ def read_job(system):
         [steps] = [block["jobs"]["scan"]["steps"] for block in blocks() if "jobs" in block]
         commands = [step["run"] for step in steps if "run" in step]
         [report] = [step["with"]["sarif_file"] for step in steps if "with" in step]
-    assert "sh ci/build-charts.sh" in commands[:-2]
     return [command for command in commands if command.startswith("lab ")], report
 
 
@@ -78,6 +77,7 @@ def test_a_ci_job_passes_only_without_findings_and_always_has_a_report(tmp_path,
 def chart_repository(tmp_path, monkeypatch):
     """Serve the affected chart `db`, and return the URL. Helm gets an empty configuration."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "lab"))
     for name in ("CONFIG", "CACHE", "DATA"):
         monkeypatch.setenv(f"HELM_{name}_HOME", str(tmp_path / name))
     affected = pod(spec=EMPTY_BLOCK) + "    resources: {requests: {cpu: 1}}\n"
@@ -91,7 +91,7 @@ def chart_repository(tmp_path, monkeypatch):
 
 
 @pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not on PATH")
-def test_the_script_of_the_jobs_builds_locked_and_unlocked_dependencies(chart_repository):
+def test_a_scan_downloads_locked_and_unlocked_dependencies(chart_repository):
     urls = {"locked": chart_repository, "unlocked": chart_repository, "gone": f"{chart_repository}/gone"}
     for name, url in urls.items():
         dependency = f"- name: db\n  version: '>= 1.0.0'\n  repository: {url}\n"
@@ -100,10 +100,11 @@ def test_the_script_of_the_jobs_builds_locked_and_unlocked_dependencies(chart_re
         )
     subprocess.run(["helm", "dependency", "update", "clone/locked"], check=True, timeout=60)
     shutil.rmtree("clone/locked/charts")
-    assert "3 Helm charts: run helm dependency build" in run("scan clone --render")[1]
-    subprocess.run(["sh", ROOT / "examples/build-charts.sh"], cwd="clone", check=True, timeout=60)
+    assert "3 Helm charts: add --download" in run("scan clone --render")[1]
+    assert run("scan --helm clone/locked --download")[0] == 1
+    assert len(json.loads(run("why clone --download --json")[1])["pods"]) == 2
 
-    code, output = run("scan clone --render")
+    code, output = run("scan clone --download")
     assert code == 1
     assert "2 of 2 pod specs" in " ".join(output.split())
-    assert "1 Helm chart: run helm dependency build" in output
+    assert "1 Helm chart: see --details for the cause" in output

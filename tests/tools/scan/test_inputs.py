@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.tools.scan.inputs import Scan
+from tests.helpers.manifests import open_input
 from tests.helpers.selection import scale_examples
 
 POD = """\
@@ -36,7 +37,7 @@ concurrent = 4
 
 
 def scan(text, file="f.yaml", **options):
-    scanner = Scan(None, False, None)
+    scanner = Scan(open_input())
     scanner.add_text(text, file, **options)
     return scanner.finish()
 
@@ -283,7 +284,7 @@ def test_strings_in_terraform_are_scanned(folder):
 
 
 def test_the_namespace_filter_keeps_objects_without_a_namespace():
-    scanner = Scan("team", False, None)
+    scanner = Scan(open_input(namespace="team"))
     scanner.add_text(
         "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")]), "f"
     )
@@ -336,7 +337,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def scan_paths(*paths):
-    return Scan(None, False, None, paths).finish()
+    return Scan(open_input(*paths)).finish()
 
 
 def test_unrelated_files_do_not_fail_a_folder_scan(folder):

@@ -9,6 +9,7 @@ import pytest
 
 from lab.tools.scan.inputs import Scan
 from lab.tools.scan.terminal import MAX_ROWS, render_lines
+from tests.helpers.manifests import open_input
 from tests.tools.scan.gitlab.test_diagnosis import GUARANTEED
 from tests.tools.scan.gitlab.test_patches import ENABLED, OVERRIDE, RECOMMENDATION, RUNNER, job_pod, patch
 
@@ -24,7 +25,7 @@ def values(config, version="19.1.0"):
 
 def scan(*texts, version=None):
     """Scan each text as a file: 0.yaml, 1.yaml and so on."""
-    scanner = Scan(None, True, version)
+    scanner = Scan(open_input(), templates=True, version=version)
     for number, text in enumerate(texts):
         scanner.add_text(text, f"{number}.yaml")
     return scanner.finish()

@@ -7,11 +7,11 @@ import yaml
 
 from lab.core.model import UsageError
 from lab.manifest.workloads import PROGRAM_KINDS, ScopeWarning
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import collect_workloads
 from lab.tools.tryout import adhoc
 from lab.tools.tryout.namespaces import merge_warnings
-from tests.helpers.manifests import parse_workloads
+from tests.helpers.manifests import open_input, parse_workloads
 
 
 def build_pod(name, namespace=None, hosts=(), **container):
@@ -35,8 +35,8 @@ def load(tmp_path):
         for name, objects in files.items():
             (tmp_path / name).parent.mkdir(exist_ok=True)
             (tmp_path / name).write_text(yaml.safe_dump_all(objects))
-        walker = Walker([str(tmp_path)], "try", None, PROGRAM_KINDS)
-        workloads = collect_workloads(walker, walker.stream(), "input")
+        finder = PodFinder(open_input(tmp_path), "try", PROGRAM_KINDS)
+        workloads = collect_workloads(finder, finder.stream(), "input")
         experiment = adhoc.build_experiment(workloads, tmp_path, node={"real_images": True})
         return experiment, adhoc.add_namespace_warnings(workloads)
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from lab.manifest.workloads import Object, Workload, get_mapping
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.gitlab.config import Runner, find_variables
 from lab.tools.scan.gitlab.diagnosis import diagnose_runner
@@ -50,9 +50,9 @@ class RunnerContext:
             )
             self._jobs[place].add(job)
 
-    def has_evaluated(self, entry: Unevaluated) -> bool:
+    def has_evaluated(self, entry: Unjudged) -> bool:
         """Return whether an entry is a Helm release that installs only runners, which are diagnosed here."""
-        if entry.reason is not UnevaluatedReason.RELEASE:
+        if entry.gap is not Gap.RELEASE:
             return False
         releases = {(runner.file, runner.namespace, runner.inside) for runner in self.runners if runner.release}
         return (entry.file, entry.namespace, entry.title) in releases

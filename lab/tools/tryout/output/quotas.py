@@ -14,7 +14,7 @@ from lab.rules.quantities import parse_quantity
 from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.common.quota_records import STUCK, Quota, QuotaNamespace, read_quota_namespaces
 from lab.terminal import console
-from lab.tools.inputs.scope import cite
+from lab.tools.pods.scope import cite
 from lab.tools.tryout.namespaces import get_name
 from lab.tools.tryout.rollouts import find_count_caveat, has_controller_among
 

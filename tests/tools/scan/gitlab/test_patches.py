@@ -9,6 +9,7 @@ import pytest
 from lab.cli.main import main
 from lab.tools.scan.cure import PATCH_FLAG, render_runner_patch
 from lab.tools.scan.inputs import Scan
+from tests.helpers.manifests import open_input
 
 RUNNER = '[[runners]]\nexecutor = "kubernetes"\n[runners.kubernetes]\ncpu_request = "1"\n'
 ENABLED = RUNNER.replace("executor", f'environment = ["{PATCH_FLAG}=true"]\nexecutor')
@@ -21,7 +22,7 @@ def patch(content, key="patch"):
 
 
 def scan(*texts, file="input"):
-    scanner = Scan(None, False, None)
+    scanner = Scan(open_input())
     for text in texts:
         scanner.add_text(text, file)
     return scanner.finish()

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.manifest.read import SourceText
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.scan.gitlab.config import read_runners
 from lab.tools.scan.gitlab.context import RunnerContext
 from tests.tools.scan.gitlab.test_patches import RUNNER, scan
@@ -25,7 +25,7 @@ def release(chart="gitlab-runner", values=None, **spec):
 def is_evaluated(obj, name="runner"):
     context = RunnerContext()
     context.runners += read_runners(SourceText(RUNNER), "input", "ci", [obj])
-    return context.has_evaluated(Unevaluated(UnevaluatedReason.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
+    return context.has_evaluated(Unjudged(Gap.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
 
 
 def test_only_the_release_of_the_runner_is_evaluated():

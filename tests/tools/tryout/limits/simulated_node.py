@@ -14,12 +14,13 @@ from unittest import mock
 
 from lab.kubernetes.status import read_status
 from lab.stages.common.context import StageContext
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import collect_workloads
 from lab.tools.tryout import adhoc
 from lab.tools.tryout.limits import stage
 from lab.tools.tryout.limits.search import Search
 from lab.tools.tryout.limits.trials import Target
+from tests.helpers.manifests import open_input
 from tests.helpers.raw import read_raw
 
 MIB = 1 << 20
@@ -129,8 +130,8 @@ class SimulatedNode:
         with TemporaryDirectory() as folder:
             manifest = Path(folder, "pods.json")
             manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-            walker = Walker([str(manifest)], "try")
-            self.workloads = collect_workloads(walker, walker.stream(), "pods.json")
+            finder = PodFinder(open_input(manifest), "try")
+            self.workloads = collect_workloads(finder, finder.stream(), "pods.json")
             tables = {"node": {"real_images": True}, "stages": {"watch": {"duration_s": duration_s}}}
             self.experiment = adhoc.build_experiment(self.workloads, Path(folder), **tables)
 

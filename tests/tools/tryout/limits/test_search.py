@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from lab.manifest.pods import make_pod_name
-from lab.tools.inputs.load import collect_workloads
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.load import collect_workloads
 from lab.tools.tryout.limits.choice import TrialOutcome
 from lab.tools.tryout.limits.resources import apply_changes, list_changes
 from lab.tools.tryout.limits.search import Search
@@ -20,6 +20,7 @@ from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import images, limit
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.workloads.watch.parser import parse
+from tests.helpers.manifests import open_input
 from tests.helpers.raw import edit_pod, read_raw
 
 API = Target("api-1", "api")
@@ -55,8 +56,8 @@ def show(tmp_path, capsys):
     spec = {"containers": [{"name": "api", "image": "api", "resources": RESOURCES}]}
     manifest = tmp_path / "api.json"
     manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "api"}, "spec": spec}))
-    walker = Walker([str(manifest)], "try")
-    workloads = collect_workloads(walker, walker.stream(), "api.json")
+    finder = PodFinder(open_input(manifest), "try")
+    workloads = collect_workloads(finder, finder.stream(), "api.json")
 
     def print_answer(module, raw):
         reading = SimpleNamespace(raw=lambda: raw, observation=parse(raw), cell=SimpleNamespace(version="v1.37.1"))

@@ -13,10 +13,10 @@ from lab.cli.main import main
 from lab.manifest.read import read
 from lab.rules.qos import classify
 from lab.tools.common import programs
-from lab.tools.inputs.origins import Origins
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
+from lab.tools.pods.origins import Origins
 from lab.tools.scan import candidates
-from tests.helpers.manifests import load_workloads
+from tests.helpers.manifests import load_workloads, open_input
 
 KUSTOMIZATION = "kustomization.yaml"
 BOTH = {"cpu": "100m", "memory": "64Mi"}
@@ -240,12 +240,12 @@ def test_only_the_namespaces_of_pods_count_for_that_warning():
 
 
 def place_first_pod(outputs, namespace):
-    walker = Walker(namespace=namespace)
+    finder = PodFinder(open_input(namespace=namespace))
     workloads = []
     for file, text in outputs.items():
         for item in read(text, file):
-            workloads += walker.split(item)
-    [placement] = walker.place(workloads[0].item.file, workloads[0].namespace)
+            workloads += finder.split(item)
+    [placement] = finder.place(workloads[0].item.file, workloads[0].namespace)
     return placement
 
 

@@ -1,28 +1,18 @@
-"""Render a chart for several Kubernetes versions, and keep only the outputs that differ in what the lab reads."""
+"""Tell for which Kubernetes versions a chart must be rendered, and keep only the outputs whose pods differ."""
 
 from __future__ import annotations
 
 import os
 import re
-import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-from lab.core.formatting import group_pairs
-from lab.core.model import UsageError
-from lab.core.signals import interrupt_on_signal
-from lab.core.texts import UnreadableText, read_text
+from lab.core.texts import read_if_possible
 from lab.manifest.read import Item, RenderedText, read
-from lab.tools.common import programs
-from lab.tools.common.unevaluated import INSTALLATIONS, UnevaluatedReason
 from lab.tools.helm.chart import Chart
-from lab.tools.helm.errors import explain_error
-from lab.tools.helm.values_files import ValuesFile
 
-AFFECTED_MINORS = (34, 35, 36)
 Minors = tuple[int, ...]
 
 _DOCUMENT = re.compile(r"\n(?=---\n# Source: )")
@@ -31,11 +21,15 @@ _POD_KEYS = ("containers", "initContainers")
 _DECIDING_KEYS = ("kind", "namespace", "resources", "limits", "hard", "overhead", "runtimeClassName")
 
 
-def group_minors(chart: str, minors: Minors) -> list[Minors]:
+def group_minors(chart: Chart | str, minors: Minors, values: Sequence[str] = ()) -> list[Minors]:
     """Return the versions that need a rendering of their own. The last one of each group stands for it."""
-    if len(minors) > 1 and _may_depend_on_version(chart):
-        return [(minor,) for minor in minors]
-    return [minors]
+    separate: list[Minors] = [(minor,) for minor in minors]
+    if isinstance(chart, str) or len(minors) == 1 or any(part.downloads for part, _ in chart.walk()):
+        return separate
+    folders = [part.location.file for part, path in chart.walk() if part.is_linked or not path]
+    # Helm or a plugin may fetch a file that is not on this machine.
+    is_in_values = any(not os.path.exists(file) or _mentions_version(file) for file in values)
+    return separate if is_in_values or any(map(_may_depend_on_version, folders)) else [minors]
 
 
 def _may_depend_on_version(chart: str) -> bool:
@@ -51,16 +45,8 @@ def _may_depend_on_version(chart: str) -> bool:
 
 
 def _mentions_version(path: str) -> bool:
-    try:
-        text = read_text(path) if os.path.isfile(path) else ""
-    except UnreadableText:
-        return False
+    text = read_if_possible(path)
     return "Capabilities" in text or "\nkubeVersion" in f"\n{text}"
-
-
-def format_version_flag(minors: Minors, release: str | None = None) -> str:
-    """Return helm's flag for a group of versions, or for the exact release of the last one."""
-    return f"--kube-version={release or f'1.{minors[-1]}.0'}"
 
 
 def describe_failure(errors: Mapping[Minors, str], groups: int) -> str:
@@ -125,51 +111,3 @@ def _summarize(text: str) -> str:
         elif isinstance(node, str) and ("resources" in node or "runners" in node):
             values.append(node)
     return repr(values)
-
-
-class NamedOutput(NamedTuple):
-    """The texts of each template of a chart. ``refusal`` is helm's reason if ``kubeVersion`` excludes a version."""
-
-    by_source: dict[str, list[RenderedText]]
-    refusal: str
-    minors: Minors
-    """The newest versions that helm has rendered for."""
-
-
-def render_named(
-    chart: str, values: Sequence[ValuesFile], minors: Minors, namespace: str | None, copy: str | None = None
-) -> NamedOutput:
-    """Render a chart or its ``copy`` for ``--helm``, with the user's plugins and repositories, or raise UsageError."""
-    path = copy or chart
-    groups = group_minors(path, minors)
-    # Helm or a plugin may fetch a file that is not on this machine.
-    if any(not os.path.exists(file.path) or _mentions_version(file.path) for file in values):
-        groups = [(minor,) for minor in minors]
-    flags = [f"--values={file.path}" for file in values]
-    if namespace:
-        flags.append(f"--namespace={namespace}")
-    commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", path] for group in groups]
-    results = dict(zip(groups, programs.run_all(commands, access=programs.Access.EVERYTHING), strict=True))
-    files = Chart.open(chart) if os.path.exists(chart) else None
-    errors = {group: explain_error(result.error, files, values) for group, result in results.items() if result.error}
-    outputs = {group: result.output for group, result in results.items() if not result.error}
-    if not outputs or not all("kubeVersion" in error for error in errors.values()):
-        message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
-        if not any(result.has_run for result in results.values()):
-            installation = INSTALLATIONS[UnevaluatedReason.CHART]
-            message += f"; render it elsewhere (helm template CHART | lab scan -), or {installation}"
-        elif len(minors) > 1 and (len(errors) < len(groups) or "kubeVersion" in message):
-            message += "; name your version with --cluster-version"
-        raise UsageError(message)
-    refusal = describe_failure(errors, len(groups)) if errors else ""
-    return NamedOutput(group_pairs(merge_versions(outputs)), refusal, max(outputs))
-
-
-def pull(chart: str) -> bytes:
-    """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
-    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
-        [result] = programs.run_all(
-            [["helm", "pull", f"--destination={folder}", "--", chart]], access=programs.Access.EVERYTHING
-        )
-        archives = list(Path(folder).iterdir())
-        return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""

@@ -30,9 +30,9 @@ class ListedFile(NamedTuple):
 class Listing:
     """The distinct files of some paths by their identity, and the directories that were not entered or not readable."""
 
-    def __init__(self, paths: Sequence[str], exclusions: Exclusions) -> None:
+    def __init__(self, paths: Sequence[str] = (), exclusions: Exclusions | None = None) -> None:
         self.paths = paths
-        self.exclusions = exclusions
+        self.exclusions = exclusions or Exclusions()
         self._streams: dict[str, str] = {}
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []

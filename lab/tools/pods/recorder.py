@@ -3,71 +3,54 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from lab.core.texts import format_file_name
 from lab.manifest.read import Item, format_argument
 from lab.manifest.workloads import Object, Title, get_mapping, get_namespace
-from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 from lab.tools.gitops import releases
 from lab.tools.helm import charts
-from lab.tools.helm.known_charts import Charts
-from lab.tools.inputs.listing import is_manifest
-from lab.tools.inputs.scope import Located, Scopes
-from lab.tools.kustomize.kustomizations import Kustomizations
+from lab.tools.pods.scope import Located, Scopes
+from lab.tools.reader.listing import is_manifest
+from lab.tools.reader.walk import InputReader
 
 if TYPE_CHECKING:
-    from lab.tools.inputs.render import Rendering, Unit
-
-_MISSING_DEPENDENCY = re.compile("missing in charts/|dependenc")
+    from lab.tools.pods.outputs import RenderedInput, RenderedUnit
 
 
 class Recorder:
     """The ``entries`` of a subcommand, in input order. Objects outside of the selected namespace get none."""
 
-    def __init__(
-        self,
-        subcommand: str,
-        paths: Sequence[str],
-        *,
-        known_charts: Charts,
-        kustomizations: Kustomizations,
-        rendering: Rendering | None,
-        scopes: Scopes,
-    ) -> None:
-        self.entries: dict[Unevaluated, None] = {}
+    def __init__(self, subcommand: str, reader: InputReader, rendering: RenderedInput | None, scopes: Scopes) -> None:
+        self.entries: dict[Unjudged, None] = {}
         self.flux = releases.FluxTargets()
-        self._charts = known_charts
-        self._kustomizations = kustomizations
+        self._charts = reader.known_charts
+        self._kustomizations = reader.kustomizations
         self._rendering = rendering
         self._scopes = scopes
-        self._paths = paths
+        self._paths = reader.listing.paths
         self._lab = f"lab {subcommand}"
         self._live = "lab scan --live" if subcommand == "scan" else "lab why --live"
         self._render_flag = " --render" if rendering else ""
-        self._releases: dict[Unevaluated, Item] = {}
+        self._releases: dict[Unjudged, Item] = {}
 
-    def add(self, entry: Unevaluated) -> None:
+    def add(self, entry: Unjudged) -> None:
         """Record an entry, once."""
         self.entries[entry] = None
 
-    def add_folder(self, folder: str) -> None:
+    def add_folder(self, folder: Unjudged) -> None:
         """Record a directory that is read only if an argument names it."""
-        name = format_file_name(os.path.normpath(folder))
-        command = f"{self._lab} {_quote(name)}{self._render_flag}"
-        self.add(Unevaluated(UnevaluatedReason.UNNAMED, command, name))
+        self.add(replace(folder, command=f"{self._lab} {_quote(folder.file)}{self._render_flag}"))
 
-    def add_file(self, file: str, reason: UnevaluatedReason) -> None:
+    def add_file(self, file: str, gap: Gap) -> None:
         """Record a file, or the chart that it is a part of."""
-        command = self._format_file_command(file, reason)
+        command = self._format_file_command(file, gap)
         chart = self._charts.find(os.path.dirname(file))
         if chart is None or not (is_manifest(file) or self._charts.is_part(file, chart)):
-            for_all = command if reason is UnevaluatedReason.CODE else ""
-            self.add(Unevaluated(reason, command, file, for_all=for_all))
+            for_all = command if gap is Gap.CODE else ""
+            self.add(Unjudged(gap, file, command=command, for_all=for_all))
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
@@ -75,53 +58,51 @@ class Recorder:
             self.add_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
-            self.add(Unevaluated(reason, self.format_rendering(chart, f"--values={file}"), file))
+            self.add(Unjudged(gap, file, command=self.format_rendering(chart, f"--values={file}")))
         else:
-            self.add(Unevaluated(reason, command, file))
+            self.add(Unjudged(gap, file, command=command))
 
-    def _format_file_command(self, file: str, reason: UnevaluatedReason) -> str:
-        if reason is UnevaluatedReason.UNNAMED:
+    def _format_file_command(self, file: str, gap: Gap) -> str:
+        if gap is Gap.NOT_ENTERED:
             return f"{self._lab} {_quote(file)}"
-        if reason is UnevaluatedReason.UNRENDERED and file.endswith(".jsonnet"):
+        if gap is Gap.TEMPLATE and file.endswith(".jsonnet"):
             return self._pipe(f"jsonnet {_quote(file)}")
         return self._live
 
     def add_chart(self, chart: str) -> None:
         """Record a chart, unless it was rendered or is a library."""
         flags = self._charts.list_helm_flags(chart)
-        if flags is None:
+        entry = self._find_failure(chart, CHART)
+        if flags is None or entry is None:
             return
-        unit = self._find_unit(chart, is_chart=True)
-        error = unit.error if unit and unit.has_failed else ""
-        is_lacking = bool(flags and _MISSING_DEPENDENCY.search(error))
-        if "kubeVersion" in error:
+        if "kubeVersion" in entry.error:
             flags = ["--kube-version=VERSION"]
-        elif error and not is_lacking:
+        elif entry.gap in (Gap.CHART_FAILED, Gap.EMPTY):
             flags = ["--values=VALUES.yaml"]
-        command = self.format_rendering(chart, *flags)
-        self._add_unit(Unevaluated(UnevaluatedReason.CHART, command, chart, lacks_dependencies=is_lacking), unit)
+        self.add(replace(entry, command=self.format_rendering(chart, *flags)))
 
     def add_kustomization(self, root: str) -> None:
         """Record a kustomization, unless it was built."""
         if self._kustomizations.is_component(root):
-            self.add(Unevaluated(UnevaluatedReason.COMPONENT, "", root))
-            return
-        unit = self._find_unit(root, is_chart=False)
-        would_fail_again = unit and unit.has_failed and not self._kustomizations.needs_flags(root)
-        command = "" if would_fail_again else self._pipe(self._kustomizations.format_build(root))
-        self._add_unit(Unevaluated(UnevaluatedReason.KUSTOMIZE, command, root), unit)
+            self.add(Unjudged(Gap.COMPONENT, root, "component"))
+        elif entry := self._find_failure(root, KUSTOMIZATION):
+            would_fail_again = entry.gap in (Gap.BUILD_FAILED, Gap.EMPTY) and not self._kustomizations.needs_flags(root)
+            self.add(
+                replace(entry, command="" if would_fail_again else self._pipe(self._kustomizations.format_build(root)))
+            )
 
-    def _add_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
-        if unit is None:
-            self.add(replace(entry, is_renderable=self._rendering is None))
-        elif unit.error:
-            self.add(replace(entry, error=unit.error, lacks_program=unit.lacks_program))
+    def _find_failure(self, root: str, noun: str) -> Unjudged | None:
+        """Return why a chart or a kustomization has no output, unless it has one or is excluded."""
+        if self._rendering is None:
+            return Unjudged(Gap.NOT_RENDERED, root, noun)
+        unit = self._find_unit(root, is_chart=noun == CHART)
+        return unit.failure if unit else None
 
-    def add_object(self, item: Item, reason: UnevaluatedReason) -> None:
+    def add_object(self, item: Item, gap: Gap) -> None:
         """Record an object that may create, change or reject pods."""
         if self._scopes.is_selected(item.file, get_namespace(item.value)):
-            command = self._format_dry_run() if reason is UnevaluatedReason.ADMISSION else self._live
-            self.add(_describe_object(item, reason, command))
+            command = self._format_dry_run() if gap is Gap.ADMISSION else self._live
+            self.add(_describe_object(item, gap, command))
 
     def _format_dry_run(self) -> str:
         arguments = [format_argument(path) for path in self._paths]
@@ -129,15 +110,25 @@ class Recorder:
 
     def add_unapplied(self, obj: Located, command: str) -> None:
         """Record an object that reaches a pod, and that only ``command`` applies."""
-        self._add_located(obj, UnevaluatedReason.ADMISSION, command + self._render_flag)
+        self._add_located(obj, Gap.ADMISSION, command + self._render_flag)
 
     def add_unplaced(self, obj: Located) -> None:
         """Record an object of which it is unclear which pods it reaches."""
-        self._add_located(obj, UnevaluatedReason.SCOPE, self._live)
+        self._add_located(obj, Gap.SCOPE, self._live)
 
-    def _add_located(self, obj: Located, reason: UnevaluatedReason, command: str) -> None:
+    def _add_located(self, obj: Located, gap: Gap, command: str) -> None:
         subject = _read_subject(obj)
-        self.add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj), subject=subject))
+        self.add(
+            Unjudged(
+                gap,
+                obj.file,
+                line=obj.line,
+                title=obj.title,
+                namespace=get_namespace(obj),
+                subject=subject,
+                command=command,
+            )
+        )
 
     def add_field(self, item: Item, line: int | None, message: str) -> None:
         """Record an unknown field."""
@@ -148,7 +139,7 @@ class Recorder:
         else:
             source = _quote(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
-        entry = _describe_object(item, UnevaluatedReason.FIELD, command)
+        entry = _describe_object(item, Gap.FIELD, command)
         self.add(replace(entry, line=line, title=f"{entry.title}: {message}"))
 
     def add_release(self, item: Item) -> None:
@@ -163,18 +154,18 @@ class Recorder:
         updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
         self.entries = {updated.get(entry, entry): None for entry in self.entries}
 
-    def _describe_release(self, item: Item) -> Unevaluated:
+    def _describe_release(self, item: Item) -> Unjudged:
         inclusions = self._kustomizations.find_inclusions(item.file)
         deployed_to = self.flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
         query = releases.format_query(item.value, deployed_to)
         command = self._pipe(query) if query else self._live
-        return replace(_describe_object(item, UnevaluatedReason.RELEASE, command), for_all=self._live)
+        return replace(_describe_object(item, Gap.RELEASE, command), for_all=self._live)
 
     def format_rendering(self, chart: str, *flags: str) -> str:
         """Return the pipeline that renders a chart and evaluates the output."""
         return self._pipe(_format_helm(chart, *flags))
 
-    def _find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
+    def _find_unit(self, root: str, *, is_chart: bool) -> RenderedUnit | None:
         return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _pipe(self, command: str) -> str:
@@ -189,10 +180,18 @@ def _format_helm(chart: str, *flags: str) -> str:
     return shlex.join(["helm", "template", *flags, format_argument(chart)])
 
 
-def _describe_object(item: Item, reason: UnevaluatedReason, command: str) -> Unevaluated:
+def _describe_object(item: Item, gap: Gap, command: str) -> Unjudged:
     namespace = get_namespace(item.value)
     subject = _read_subject(item.value)
-    return Unevaluated(reason, command, item.file, item.first_line, _format_title(item), namespace, subject=subject)
+    return Unjudged(
+        gap,
+        item.file,
+        line=item.first_line,
+        title=_format_title(item),
+        namespace=namespace,
+        subject=subject,
+        command=command,
+    )
 
 
 def _read_subject(obj: Object) -> Title:

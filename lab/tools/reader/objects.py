@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import functools
 import re
-from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from lab.manifest.read import Item, Problem, RenderedText, read
-from lab.manifest.workloads import Object, get_mapping
-from lab.tools.check.parts import Gap, Part, Role, Unit, get_name
+from lab.manifest.workloads import Object, get_mapping, get_name
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.reader.parts import ObjectPart, Part, Role, Unit
 
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]\s*["']?(?:[\w./-]*v\d|[{$])""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")
@@ -19,19 +19,6 @@ _HEADER_KEY = re.compile(r"""(apiVersion|kind|metadata)(?:["'\s]|\x1b\[[\d;]*m)*
 _SECRET = re.compile(r"""\bkind["']?\s*:\s*["']?secret\b""", re.IGNORECASE)
 _TOOL_VERSIONS = ("kustomize.config.k8s.io/", "builtin", "skaffold/")
 """These configure Kustomize and Skaffold, and are never sent to a cluster."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Origin:
-    """What the documents of one text have in common. ``name`` tells it from every other text of the input."""
-
-    name: str
-    file: str
-    unit: Unit
-    role: Role = Role.DEPLOYED
-    values: str = ""
-    forced_namespace: str | None = None
-    """That of a kustomization which was not built. It overrides the one of an object."""
 
 
 def mentions_object(text: str) -> bool:
@@ -52,20 +39,32 @@ def is_meant_as_manifest(text: str) -> bool:
     return has_object(text) or ("{{" not in text and len(set(_HEADER_KEY.findall(text))) > 1)
 
 
-def list_parts(documents: Iterable[Item | Problem], origin: Origin, namespace: str | None) -> Iterator[Part]:
-    """Yield a part for each object and each error. A template gets one. ``namespace`` is that of ``-n``."""
-    occurrences: Counter[str] = Counter()
+def list_parts(
+    documents: Iterable[Item | Problem], unit: Unit, role: Role, selected: str | None, forced: str | None = None
+) -> Iterator[Part]:
+    """Yield a part for each object and each error. A template gets one.
+
+    ``selected`` is the namespace of ``-n``, and ``forced`` that of a kustomization which was not built.
+    """
     has_error = False
     for document in documents:
         if isinstance(document, Problem):
             if not (has_error and (document.is_template or document.harmless)):
-                yield _describe_error(document, origin)
+                yield _describe_error(document, unit)
             has_error = True
         elif _is_meant_as_object(document):
-            kind = str(document.value.get("kind") or document.kind or "An object")
-            key = f"{origin.name}: {kind} {_get_namespace(document.value) or ''}/{get_name(document.value)}"
-            occurrences[key] += 1
-            yield _describe_object(document, f"{key} {occurrences[key]}", kind, origin, namespace)
+            kind = document.value.get("kind") or document.kind or "An object"
+            namespace = forced or _get_namespace(document.value)
+            part = ObjectPart(
+                item=document,
+                written=document,
+                title=f"{kind} {get_name(document.value) or 'without a name'}",
+                unit=unit,
+                namespace=namespace or selected,
+                names_namespace=namespace is not None and not unit.is_chart,
+                role=role,
+            )
+            yield replace(part, gap=_find_gap(part, selected))
 
 
 @functools.cache
@@ -74,26 +73,14 @@ def read_rendered(text: str, file: str) -> list[Item | Problem]:
     return list(read(RenderedText(text), file))
 
 
-def _describe_error(problem: Problem, origin: Origin) -> Part:
-    """The parser can quote the text that it stumbles over."""
-    is_secret = problem.source is not None and _SECRET.search(problem.source.text) is not None
-    detail = "not YAML" if is_secret else problem.text
+def _describe_error(problem: Problem, unit: Unit) -> Unjudged:
+    """Return the part for an error. The parser can quote a Secret or a password that it stumbles over."""
     if problem.harmless:
-        gap = Gap.NO_OBJECT
-        detail = "not YAML"
-    elif problem.is_template and not origin.unit.is_rendered:
-        gap = Gap.TEMPLATE
-        detail = ""
-    else:
-        gap = Gap.UNREADABLE
-    return Part(
-        key=f"{origin.name}: error {problem.line}",
-        noun="file",
-        file=origin.file,
-        line=problem.line,
-        gap=gap,
-        detail=detail,
-    )
+        return Unjudged(Gap.NO_OBJECT, problem.file, error="not YAML", line=problem.line)
+    if problem.is_template and not unit.is_rendered:
+        return Unjudged(Gap.TEMPLATE, problem.file, line=problem.line)
+    is_secret = problem.source is not None and _SECRET.search(problem.source.text) is not None
+    return Unjudged(Gap.UNREADABLE, problem.file, error="not YAML" if is_secret else problem.text, line=problem.line)
 
 
 def _has_header(obj: Object) -> bool:
@@ -101,33 +88,13 @@ def _has_header(obj: Object) -> bool:
 
 
 def _is_meant_as_object(item: Item) -> bool:
-    """Values files and the settings of most other tools have no header. A manifest may have half of one."""
+    """Return whether a document has a header, or half of one. Values and the settings of most tools have none."""
     obj = item.value
     if not _has_header(obj):
         has_half = "apiVersion" in obj or "kind" in obj or item.kind is not None
         return has_half and ("metadata" in obj or "spec" in obj)
     is_kubeconfig = (obj["apiVersion"], obj["kind"]) == ("v1", "Config")
     return not is_kubeconfig and not obj["apiVersion"].startswith(_TOOL_VERSIONS)
-
-
-def _describe_object(item: Item, key: str, kind: str, origin: Origin, selected: str | None) -> Part:
-    written = origin.forced_namespace or _get_namespace(item.value)
-    part = Part(
-        key=key,
-        noun="object",
-        file=origin.file,
-        line=item.first_line,
-        title=f"{kind} {get_name(item.value) or 'without a name'}",
-        values=origin.values,
-        source=origin.name,
-        item=item,
-        written=item,
-        unit=origin.unit,
-        namespace=written or selected,
-        names_namespace=written is not None and not origin.unit.is_chart,
-        role=origin.role,
-    )
-    return replace(part, gap=_find_gap(part, selected))
 
 
 def _get_namespace(obj: Object) -> str | None:
@@ -138,7 +105,7 @@ def _get_namespace(obj: Object) -> str | None:
     return namespace if isinstance(namespace, str) and namespace else None
 
 
-def _find_gap(part: Part, selected: str | None) -> Gap | None:
+def _find_gap(part: ObjectPart, selected: str | None) -> Gap | None:
     if selected is not None and part.namespace != selected:
         return Gap.OTHER_NAMESPACE
     if get_mapping(part.value, "sops"):

@@ -1,21 +1,19 @@
-"""Split the output of Kustomize, and drop the objects that a kustomization around it repeats."""
+"""Count a workload once if a kustomization around it only repeats it. The API servers still judge every copy."""
 
 from __future__ import annotations
 
 import functools
-import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import group_pairs
 from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import ACCOUNT, CLUSTER_KINDS, NAMESPACED_KINDS, PROGRAM_KINDS
+from lab.tools.kustomize.program import METADATA
 
-_SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 _KIND = re.compile(r"^kind: (.*)", re.MULTILINE)
-_METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)
 _NAME = re.compile(r'^  name: "?([^"\n]*)', re.MULTILINE)
 _NAMESPACE = re.compile(r'^  namespace: "?([^"\n]*)', re.MULTILINE)
 _CONTEXT_KINDS = ("Namespace", ACCOUNT, *NAMESPACED_KINDS, *CLUSTER_KINDS, *PROGRAM_KINDS)
@@ -49,16 +47,11 @@ class BuiltObject:
         return is_same and self.content == outer.content
 
 
-def format_command(root: str) -> list[str]:
-    """Return the command that builds a directory. A relative path such as github.com/a/b would be cloned."""
-    return ["kubectl", "kustomize", os.path.realpath(root)]
-
-
-def split_objects(output: str) -> list[BuiltObject]:
+def list_objects(documents: Iterable[str]) -> list[BuiltObject]:
     """Return the objects of a build. Kustomize always prints the same layout."""
     objects = []
-    for document in _SEPARATOR.split(output):
-        metadata = _find(_METADATA, document, 0)
+    for document in documents:
+        metadata = _find(METADATA, document, 0)
         kind = _find(_KIND, document)
         objects.append(BuiltObject(document, kind, _find(_NAME, metadata), _find(_NAMESPACE, metadata)))
     return objects

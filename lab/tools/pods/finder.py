@@ -1,4 +1,4 @@
-"""Walk the input of `lab scan`, `lab why` and `lab try`, and account for all of it.
+"""Find the workloads of an input, and account for all that may lead to further pods.
 
 Every file and object is evaluated, has no sign of a pod, or is recorded as a problem or as not evaluated.
 """
@@ -7,162 +7,126 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import chain
+from typing import TYPE_CHECKING
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name
+from lab.core.version import parse_minor
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
     SUFFIXES,
     Item,
     Problem,
     RenderedText,
-    find_files,
     identify_file,
-    is_special_file,
     read,
 )
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 from lab.tools.common import fragments
-from lab.tools.common.exclusions import Exclusions, format_exclusion
-from lab.tools.common.unevaluated import Omissions, Unevaluated, UnevaluatedReason
+from lab.tools.common.exclusions import format_exclusion
+from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.common.unevaluated import Omissions
 from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
 from lab.tools.helm import charts
-from lab.tools.helm.known_charts import Charts
-from lab.tools.inputs.fields import find_unknown_fields
-from lab.tools.inputs.listing import ANY_SUFFIX, ARCHIVES, Listing, is_manifest, is_text_file, may_create_pods
-from lab.tools.inputs.recorder import Recorder
-from lab.tools.inputs.scope import Placement, Scopes
-from lab.tools.kustomize.kustomizations import Kustomizations
+from lab.tools.pods.fields import find_unknown_fields
+from lab.tools.pods.recorder import Recorder
+from lab.tools.pods.scope import Placement, Scopes
+from lab.tools.reader.listing import is_manifest, may_create_pods
+from lab.tools.reader.walk import InputReader, InputSelection, InputText
 
 if TYPE_CHECKING:
-    from lab.tools.inputs.render import Rendering, Unit
+    from lab.tools.pods.outputs import RenderedInput, RenderedUnit, Served
 
 
-class Source(NamedTuple):
-    """The text of a file. Errors in it are harmless unless the user ``named`` it or it may contain a pod."""
+class PodFinder:
+    """The workloads of an input. ``extra_kinds`` are kept as their context.
 
-    text: str
-    file: str
-    named: bool = True
-
-
-class Walker:
-    """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context.
-
-    With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for ``minors``,
-    by default those that the empty block affects, or for the exact ``releases`` of these minor versions.
+    Rendered output replaces charts and kustomizations. Helm renders for ``versions`` such as ``1.36.0``, unless the
+    renderings that were ``served`` to the API servers have that minor version.
     """
 
     def __init__(
         self,
-        paths: Sequence[str] = (),
+        reader: InputReader | None = None,
         subcommand: str = "why",
-        namespace: str | None = None,
         extra_kinds: Iterable[str] = (),
         *,
-        render: bool = False,
-        minors: tuple[int, ...] = (),
-        releases: Mapping[int, str] | None = None,
-        exclusions: Exclusions | None = None,
-        known_charts: Charts | None = None,
+        versions: Iterable[str] = (),
+        served: Served | None = None,
     ) -> None:
-        self.exclusions = exclusions or Exclusions()
+        self._reader = reader = reader or InputReader(InputSelection())
+        self.listing = reader.listing
+        self.exclusions = self.listing.exclusions
         self.omissions = Omissions(self.exclusions.paths)
-        self.charts = known_charts or Charts()
-        self.listing = Listing(paths, self.exclusions)
+        self.charts = reader.known_charts
         self.problems = list(self.listing.problems)
-        self._repositories = Repositories(paths)
+        self._repositories = Repositories(self.listing.paths)
         self._sources: list[tuple[Item, list[GitSource]]] = []
-        files = [listed.path for listed in self.listing.files.values()]
-        self._kustomizations = Kustomizations(files)
-        self.rendering: Rendering | None = None
-        if render:
-            from lab.tools.inputs import render as renderer
+        self._kustomizations = reader.kustomizations
+        self.scopes = Scopes(self._kustomizations, reader.selection.namespace, extra_kinds, self.listing.paths)
+        self.rendering: RenderedInput | None = None
+        if reader.selection.renders:
+            from lab.tools.pods import outputs
 
-            self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors, releases)
-        self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
-        self.recorder = Recorder(
-            subcommand,
-            paths,
-            known_charts=self.charts,
-            kustomizations=self._kustomizations,
-            rendering=self.rendering,
-            scopes=self.scopes,
-        )
+            releases = {parse_minor(version): version for version in versions}
+            self.rendering = outputs.RenderedInput(reader, releases, served or {})
+            for unit in self.rendering.units:
+                self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.is_chart)
+        self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes)
         self._count = 0
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
 
-    def open(self) -> Iterator[Source]:
+    def open(self) -> Iterator[InputText]:
         """Yield the text files and the rendered output, and record the rest."""
         yield from self._open_rendered()
-        for path, named in self.listing.files.values():
-            if not self._is_replaced(path, is_named=named):
-                yield from self._open_file(path, named=named)
-        for folder in self.listing.unentered:
-            if not self._is_replaced(folder) and self._has_unread_input(folder):
-                self.recorder.add_folder(folder)
+        for listed in self.listing.files.values():
+            if not self._is_replaced(listed.path, is_named=listed.named):
+                yield from self._account_for_file(self._reader.open(listed))
+        for folder in self._reader.list_unentered(lambda file: not self._is_replaced(file) and may_create_pods(file)):
+            self.recorder.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
             self.recorder.add_kustomization(root)
         self._skip_sources()
         self.recorder.update_releases()
 
     @property
-    def unevaluated(self) -> Collection[Unevaluated]:
+    def unevaluated(self) -> Collection[Unjudged]:
         """What was not evaluated so far."""
         return self.recorder.entries
 
-    def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
+    def _account_for_file(self, opened: InputText | Unjudged | None) -> Iterator[InputText]:
         """Yield the text of a file, or record why it has none."""
-        file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
-        is_expected = named or file.lower().endswith(SUFFIXES)
-        if not is_expected and file.lower().endswith(ARCHIVES):
-            self.recorder.add_file(file, UnevaluatedReason.ARCHIVE)
-            return
-        if is_expected and not named and is_special_file(path):
-            self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
-            return
-        if not is_expected and not is_text_file(path):
-            return
-        try:
-            text = self.listing.read(path)
-        except UnreadableText as error:
-            self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
-            if not is_expected:
-                self.omissions.unparsed.add(file)
-            return
-        if path == "-" and (not text or text.isspace()):
-            self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
-            return
-        if os.path.basename(file) == charts.CHART_FILE:
-            self.recorder.add_file(file, UnevaluatedReason.CHART)
-        yield Source(text, file, named)
+        if isinstance(opened, InputText):
+            if os.path.basename(opened.file) == charts.CHART_FILE:
+                self.recorder.add_file(opened.file, Gap.TEMPLATE)
+            yield opened
+        elif opened and opened.gap is Gap.OTHER_FORMAT:
+            self.recorder.add_file(opened.file, opened.gap)
+        elif opened:
+            self.problems.append(Problem(opened.file, None, opened.error, harmless=opened.gap is Gap.NO_OBJECT))
+            if opened.gap is Gap.NO_OBJECT:
+                self.omissions.unparsed.add(opened.file)
 
-    def _open_rendered(self) -> Iterator[Source]:
+    def _open_rendered(self) -> Iterator[InputText]:
         units = self.rendering.units if self.rendering else []
         for unit in units:
-            if unit.error and unit.is_chart:
+            if unit.failure and unit.is_chart:
                 self.recorder.add_chart(unit.root)
-            elif unit.error:
+            elif unit.failure:
                 self.recorder.add_kustomization(unit.root)
+            yield from chain.from_iterable(unit.outputs.values())
             if unit.is_chart and unit.outputs:
-                yield from self._open_chart(unit)
-            else:
-                for file, texts in unit.outputs.items():
-                    yield from (Source(text, file) for text in texts)
+                self._skip_disabled_templates(unit)
 
-    def _open_chart(self, unit: Unit) -> Iterator[Source]:
+    def _skip_disabled_templates(self, unit: RenderedUnit) -> None:
         from lab.tools.helm import accounting
 
         templates = self.charts.open(unit.root)
         excluded = accounting.list_excluded(templates, self.exclusions)
-        omitted = {id(text) for source in excluded for text in unit.by_source.get(source, ())}
-        for file, texts in unit.outputs.items():
-            yield from (Source(text, file) for text in texts if id(text) not in omitted)
         command = self.recorder.format_rendering(unit.root, "--values=VALUES.yaml")
         for entry in accounting.describe(templates, unit.by_source, excluded, command):
             # The input may be only a part of the chart.
@@ -177,11 +141,11 @@ class Walker:
         """A GitRepository of Flux may come after the objects that refer to it."""
         for item, sources in self._sources:
             if not all(self._repositories.is_in_input(source, item.file) for source in sources):
-                self.recorder.add_object(item, UnevaluatedReason.REPOSITORY)
+                self.recorder.add_object(item, Gap.GIT_SOURCE)
             elif any(is_customized(source, item.file) for source in sources):
-                self.recorder.add_object(item, UnevaluatedReason.OVERRIDES)
+                self.recorder.add_object(item, Gap.OVERRIDES)
         for entry in list(self.recorder.entries):
-            if entry.reason is UnevaluatedReason.COMPONENT and self._repositories.is_component(entry.file):
+            if entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file):
                 del self.recorder.entries[entry]
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
@@ -191,16 +155,8 @@ class Walker:
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         return self.rendering is not None and self.rendering.is_replaced(path, is_named=is_named)
 
-    def _find_origin(self, file: str) -> Unit | None:
+    def _find_origin(self, file: str) -> RenderedUnit | None:
         return self.rendering.find_origin(file) if self.rendering else None
-
-    def _has_unread_input(self, folder: str) -> bool:
-        for file in find_files(folder, lambda error: None, ANY_SUFFIX):
-            if identify_file(file) in self.listing.files or self._is_replaced(file):
-                continue
-            if may_create_pods(file) and not self.exclusions.exclude(file):
-                return True
-        return False
 
     def skip_text(self, text: str, file: str) -> bool:
         """Record text that is not parsed, if it may create pods. Return whether it is recorded as a template."""
@@ -211,11 +167,11 @@ class Walker:
         if fragments.is_test(file) and not self._is_named(file):
             self.omissions.tests[file] = None
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
-            self.recorder.add_file(file, UnevaluatedReason.CODE)
+            self.recorder.add_file(file, Gap.CODE)
         elif not file.lower().endswith(SUFFIXES) and not file.endswith(".jsonnet") and _is_plain_manifest(text):
-            self.recorder.add_file(file, UnevaluatedReason.UNNAMED)
+            self.recorder.add_file(file, Gap.NOT_ENTERED)
         else:
-            self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(file, Gap.TEMPLATE)
             return True
         return False
 
@@ -230,9 +186,9 @@ class Walker:
     def skip_template_text(self, text: str, file: str) -> None:
         """Record a part of a file that is a template, unless it can neither contain nor change a pod."""
         if self.is_chart_template(file) or _may_contain_pod(text) or _may_change_pod(text):
-            self.recorder.add_file(file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(file, Gap.TEMPLATE)
 
-    def is_unrendered(self, problem: Problem, source: Source) -> bool:
+    def is_unrendered(self, problem: Problem, source: InputText) -> bool:
         """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
         from lab.tools.helm.actions import explains_error
 
@@ -242,14 +198,14 @@ class Walker:
             return False
         return explains_error(problem.source, problem.line)
 
-    def add_error(self, problem: Problem, source: Source) -> None:
+    def add_error(self, problem: Problem, source: InputText) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
         document = problem.source.text if problem.source else source.text
         is_relevant = fragments.RELEVANT.search(source.text) is not None
         may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
         problem = replace(problem, harmless=not (source.named or may_have_pod))
         if problem.harmless and is_relevant and _may_change_pod(document):
-            self.recorder.add_file(source.file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(source.file, Gap.TEMPLATE)
         if problem.harmless:
             self.omissions.unparsed.add(source.file)
         elif not source.named:
@@ -271,7 +227,7 @@ class Walker:
                 self.skip_text(source.text, source.file)
                 continue
             entry = None
-            for entry in read(source.text, source.file):
+            for entry in self._reader.parse(source):
                 if isinstance(entry, Item):
                     yield from self.split(entry, source.text.minors if isinstance(source.text, RenderedText) else ())
                 elif entry.source and self.is_unrendered(entry, source):
@@ -323,7 +279,7 @@ class Walker:
             # An API server has validated it, and a cluster has many.
             return list(matches)
         if not matches and fragments.affects_admission(obj, kind):
-            self.recorder.add_object(item, UnevaluatedReason.ADMISSION)
+            self.recorder.add_object(item, Gap.ADMISSION)
             return []
         whole = []
         if kind and kind not in fragments.HELM_RELEASE_KINDS:
@@ -354,9 +310,9 @@ class Walker:
         """Record an object that leads to pods without describing them completely."""
         may_be_values = "apiVersion" not in item.value and not is_rendered
         if may_be_values and self.charts.find(os.path.dirname(item.file)):
-            self.recorder.add_file(item.file, UnevaluatedReason.UNRENDERED)
+            self.recorder.add_file(item.file, Gap.TEMPLATE)
         elif not is_evaluated:
-            reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
+            reason = Gap.TEMPLATE if is_built_in(item.value) else Gap.CUSTOM
             self.recorder.add_object(item, reason)
 
     def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
@@ -368,10 +324,8 @@ class Walker:
                 self.recorder.add_kustomization(inclusion.root)
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
-        """See :meth:`lab.tools.inputs.scope.Scopes.place`."""
+        """See :meth:`lab.tools.pods.scope.Scopes.place`."""
         placements = self.scopes.place(file, namespace, kind, name)
-        if self.rendering:
-            placements = [self.rendering.restrict(file, placement) for placement in placements]
         for placement in placements:
             self._reached.update(map(id, placement.context))
             if placement.namespace is None:

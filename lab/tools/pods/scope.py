@@ -30,8 +30,8 @@ from lab.manifest.workloads import (
     get_namespace,
     is_built_in,
 )
-from lab.tools.inputs.origins import Group, Origins, is_helm_output
 from lab.tools.kustomize.kustomizations import Inclusion, Kustomizations
+from lab.tools.pods.origins import Group, Origins, is_helm_output
 
 POD_SECURITY = "pod-security.kubernetes.io/"
 _POD_FIELDS = frozenset(("containers", "template", "jobTemplate"))
@@ -42,6 +42,7 @@ class Located(dict[str, Any]):
 
     def __init__(self, item: Item, kind: str) -> None:
         super().__init__(item.value, kind=kind)
+        self.key = item.key
         self.file = item.file
         self.line = item.first_line
         self.name = str(get_mapping(self, "metadata").get("name") or "")
@@ -131,6 +132,14 @@ class Scopes:
         """The namespaces that each unit names."""
         self._pod_namespaces: dict[str, dict[str | None, None]] = defaultdict(dict)
         """The namespaces of the pods of each unit, in input order."""
+        self._charts: set[str] = set()
+        self._workload_files: dict[str, frozenset[str]] = {}
+
+    def add_unit(self, name: str, workload_files: frozenset[str], *, is_chart: bool) -> None:
+        """Record a chart or a kustomization. Two with a common file of workloads are alternatives."""
+        self._workload_files[name] = self._workload_files.get(name, frozenset()) | workload_files
+        if is_chart:
+            self._charts.add(name)
 
     def add(self, item: Item, kind: str | None) -> bool:
         """Record an object's namespace, and keep the object if it can reach pods. Return whether it was kept."""
@@ -224,7 +233,21 @@ class Scopes:
             earlier = placements[key].warnings if key in placements else ()
             distinct = dict.fromkeys([*earlier, *warnings])
             placements[key] = Placement(actual, context, tuple(distinct))
-        return list(placements.values())
+        return [self._restrict(file, placement) for placement in placements.values()]
+
+    def _restrict(self, file: str, placement: Placement) -> Placement:
+        """Return a placement without the objects that share its namespace, but are not deployed with a file."""
+        separate = {id(obj) for obj in placement.context if self._workload_files and self._is_separate(obj, file)}
+        context = tuple(obj for obj in placement.context if id(obj) not in separate)
+        warnings = tuple(warning for warning in placement.warnings if warning.object_id not in separate)
+        return Placement(placement.namespace, context, warnings)
+
+    def _is_separate(self, obj: Located, file: str) -> bool:
+        own, other = ({entry.root for entry in self._kustomizations.find_inclusions(name)} for name in (file, obj.file))
+        # Without -n, `default` only stands for the unknown namespace of a release.
+        is_anywhere = other <= self._charts and self._default is None and get_namespace(obj) == "default"
+        files = [{path for root in roots for path in self._workload_files.get(root, ())} for roots in (own, other)]
+        return own.isdisjoint(other) and (is_anywhere or not files[0].isdisjoint(files[1]))
 
     def _find_context(
         self, file: str, unit: str, namespace: str | None, rivals: set[str]
@@ -397,7 +420,7 @@ def _is_kustomized(member: _Member) -> bool:
 
 
 def _has_pods(item: Item) -> bool:
-    """Only custom resources are searched, because the walker has just searched every object."""
+    """Only custom resources are searched, because the finder has just searched every object."""
     spec = get_mapping(item.value, "spec")
     if not _POD_FIELDS.isdisjoint(spec):
         return True

@@ -12,16 +12,18 @@ from pathlib import Path
 from lab.core.model import UsageError
 from lab.core.texts import format_file_name, read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
-from lab.tools.check.objects import has_object
-from lab.tools.check.parts import Gap, Part, Role, describe_gap
 from lab.tools.common.fragments import is_chart_test
+from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.common.programs import ToolFailure, ToolResult
 from lab.tools.helm.chart import Chart, parse_mapping
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
 from lab.tools.helm.dependencies import Downloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
-from lab.tools.inputs.listing import ListedFile, Listing
+from lab.tools.reader.listing import ListedFile, Listing
+from lab.tools.reader.objects import has_object
+from lab.tools.reader.parts import Role
+from lab.tools.reader.walk import InputSelection
 
 VAULT = "$ANSIBLE_VAULT;"
 _RENDERED_FOLDERS = ("templates/", "charts/")
@@ -61,62 +63,72 @@ class FoundCharts:
     """The charts of an input, and the files that belong to them."""
 
     inputs: list[ChartInput] = field(default_factory=list)
-    gaps: list[Part] = field(default_factory=list)
+    gaps: list[Unjudged] = field(default_factory=list)
     files: set[object] = field(default_factory=set)
 
-    def covers(self, listed: ListedFile) -> bool:
+    def covers(self, path: str) -> bool:
         """Return whether the rendering of a chart stands for a file."""
-        return identify_file(listed.path) in self.files
+        return identify_file(path) in self.files
 
     def may_be_values(self, path: str) -> bool:
         """Return whether a file looks like the values of one of the charts."""
         return any(_has_values(path, entry.chart) for entry in self.inputs)
 
-    def list_unrendered(self) -> list[Part]:
-        """Return a part for each chart, for a command that does not render."""
-        return [describe_gap(Gap.NOT_RENDERED, "Helm chart", entry.folder) for entry in self.inputs]
 
-
-def find_charts(listing: Listing, values: Sequence[ValuesFile], downloader: Downloader | None) -> FoundCharts:
+def find_charts(selection: InputSelection, known: Charts) -> FoundCharts:
     """Return the charts of which the input has a part. With ``values``, each is rendered with those alone."""
-    known = Charts()
     found = FoundCharts()
-    folders: dict[str, str] = {}
-    for key, listed in listing.files.items():
-        folder = known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
-        if folder is None or not _is_rendered(listed, folder, known):
-            continue
-        found.files.add(key)
-        is_library = known.list_helm_flags(folder) is None
-        if not is_library and not listing.exclusions.exclude(os.path.join(folder, CHART_FILE)):
-            folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
-    _require_values(values, has_chart=bool(folders))
-    opened = {folder: known.open(folder).chart for folder in folders.values()}
-    linked = {os.path.realpath(part.location.file) for chart in opened.values() for part in _list_linked(chart)}
+    opened = {folder: known.open(folder).chart for folder in _list_folders(selection, known, found)}
+    _require_values(selection.values, has_chart=bool(opened))
+    subcharts = [part for chart in opened.values() for part, path in chart.walk() if path]
+    included = {os.path.realpath(part.location.file) for part in subcharts}
     for folder, chart in opened.items():
-        role = Role.BASE if os.path.realpath(folder) in linked else Role.DEPLOYED
-        variants = [Variant(files=tuple(values), role=role)]
-        if not values:
-            variants += _list_variants(folder, chart, listing, found)
+        role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
+        variants = [Variant(files=tuple(selection.values), role=role)]
+        if selection.is_exhaustive and not selection.values:
+            variants += _list_variants(folder, chart, selection.listing, found)
         found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
-        found.inputs.append(
-            ChartInput(folder=folder, chart=chart, variants=variants, failure=_fetch(chart, downloader))
-        )
+        failure = download_dependencies(chart, selection.downloader)
+        found.inputs.append(ChartInput(folder=folder, chart=chart, variants=variants, failure=failure))
     return found
 
 
-def _fetch(chart: Chart, downloader: Downloader | None) -> ToolResult | None:
-    """Download the dependencies of a chart. Return the failure, if there is one."""
+def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) -> list[str]:
+    """Return the charts to render, and add their files to ``found``.
+
+    If the input is only a subchart, an exhaustive reading renders its parent, whose values it gets.
+    """
+    listing = selection.listing
+    paths = [os.path.normpath(path) for path, _ in listing.files.values() if os.path.basename(path) == CHART_FILE]
+    whole = [Path(path).parent for path in paths if not selection.is_exhaustive]
+    folders = {
+        os.path.realpath(own): str(own)
+        for own in whole
+        if own.parent.name != "charts" or own.parent.parent not in whole
+    }
+    prefixes = tuple(os.path.abspath(folder) + os.sep for folder in whole)
+    for key, listed in listing.files.items():
+        folder = known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
+        if folder is None:
+            continue
+        if _is_rendered(listed, folder, known, is_exhaustive=selection.is_exhaustive):
+            found.files.add(key)
+        elif not known.is_part(listed.path, folder):
+            continue
+        if not os.path.abspath(listed.path).startswith(prefixes):
+            folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
+    applications = [folder for folder in folders.values() if known.list_helm_flags(folder) is not None]
+    return [folder for folder in applications if not listing.exclusions.exclude(os.path.join(folder, CHART_FILE))]
+
+
+def download_dependencies(chart: Chart, downloader: Downloader | None) -> ToolResult | None:
+    """Give a chart the dependencies that it lacks. Return the failure, if there is one."""
     try:
         if downloader:
             downloader.complete(chart)
     except ToolFailure as failure:
         return failure.result
     return None
-
-
-def _list_linked(chart: Chart) -> list[Chart]:
-    return [part for part, _ in chart.walk() if part.is_linked]
 
 
 def _require_values(values: Sequence[ValuesFile], *, has_chart: bool) -> None:
@@ -127,14 +139,14 @@ def _require_values(values: Sequence[ValuesFile], *, has_chart: bool) -> None:
             raise UsageError(f"-f {format_file_name(file.name)}: there is no such file")
 
 
-def _is_rendered(listed: ListedFile, folder: str, known: Charts) -> bool:
+def _is_rendered(listed: ListedFile, folder: str, known: Charts, *, is_exhaustive: bool) -> bool:
     """Return whether helm reads a file. A manifest beside the templates, as in ``crds``, is judged as it is written."""
     name = name_in_chart(listed.path, folder)
     if name in DEFAULT_FILES or name.startswith(_RENDERED_FOLDERS):
         return True
     if name.startswith("crds/"):
         return False
-    if listed.named:
+    if listed.named and is_exhaustive:
         text = read_if_possible(listed.path)
         return (is_values_file(listed.path) and not has_object(text)) or (
             "{{" in text and known.is_part(listed.path, folder)
@@ -152,7 +164,7 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
         text = read_if_possible(path)
         if text.startswith(VAULT) or "sops" in parse_mapping(text):
             found.files.add(identify_file(path))
-            found.gaps.append(describe_gap(Gap.ENCRYPTED, "values file", name))
+            found.gaps.append(Unjudged(Gap.ENCRYPTED, name, "values file"))
             continue
         role = Role.BASE if name_in_chart(path, folder).startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
         variants.append(Variant(files=(ValuesFile(name, path),), role=role))

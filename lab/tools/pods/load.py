@@ -6,7 +6,7 @@ from dataclasses import replace
 from lab.core.model import UsageError
 from lab.manifest.workloads import ScopeWarning, Workload
 from lab.tools.common.unevaluated import format_groups, format_problems, suggest_rendering
-from lab.tools.inputs.walk import Walker
+from lab.tools.pods.finder import PodFinder
 
 NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
 
@@ -17,20 +17,20 @@ def list_version_warnings(minors: Sequence[int]) -> tuple[ScopeWarning, ...]:
     return (ScopeWarning(f"the chart renders it like this only for Kubernetes {versions}"),) if minors else ()
 
 
-def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:
+def collect_workloads(finder: PodFinder, workloads: Iterable[Workload], source: str) -> list[Workload]:
     """Return a workload for each placement. Raise UsageError if there is none, or a part is unreadable."""
     found = list(workloads)
-    placed = place_workloads(walker, found)
-    require_workloads(walker, found, placed, source)
-    walker.skip_context()
+    placed = place_workloads(finder, found)
+    require_workloads(finder, found, placed, source)
+    finder.skip_context()
     return placed
 
 
-def place_workloads(walker: Walker, workloads: Sequence[Workload]) -> list[Workload]:
-    """Return a workload for each placement. Call ``walker.skip_context`` afterwards."""
+def place_workloads(finder: PodFinder, workloads: Sequence[Workload]) -> list[Workload]:
+    """Return a workload for each placement. Call ``finder.skip_context`` afterwards."""
     placed: list[Workload] = []
     for workload in workloads:
-        placements = walker.place(workload.item.file, workload.namespace, workload.kind, workload.name)
+        placements = finder.place(workload.item.file, workload.namespace, workload.kind, workload.name)
         for placement in placements:
             placed_workload = replace(
                 workload,
@@ -43,16 +43,16 @@ def place_workloads(walker: Walker, workloads: Sequence[Workload]) -> list[Workl
     return placed
 
 
-def require_workloads(walker: Walker, found: Sequence[Workload], placed: Sequence[Workload], source: str) -> None:
+def require_workloads(finder: PodFinder, found: Sequence[Workload], placed: Sequence[Workload], source: str) -> None:
     """Raise UsageError if a part of the input is unreadable, or if no workload is left."""
-    errors = [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]
+    errors = [text for text, is_harmless in format_problems(finder.problems) if not is_harmless]
     if errors:
         raise UsageError("\n".join(errors))
     if found and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
     if not placed:
         lines = [f"{source}: {NO_PODS}"]
-        lines += [line for line, _ in format_groups(walker.unevaluated)]
-        if suggestion := suggest_rendering(walker.unevaluated):
+        lines += [line for line, _ in format_groups(finder.unevaluated)]
+        if suggestion := suggest_rendering(finder.unevaluated):
             lines += ["", suggestion.strip()]
         raise UsageError("\n".join(lines))

@@ -1,0 +1,98 @@
+"""The record of input that was not judged. Each command derives its text, its JSON and its exit code from it."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import KW_ONLY, dataclass
+
+from lab.manifest.workloads import Title
+
+CHART = "Helm chart"
+KUSTOMIZATION = "kustomization"
+
+
+class Gap(enum.Enum):
+    """Why a part of the input was not judged."""
+
+    TOOL_MISSING = enum.auto()
+    TOOL_FAILED = enum.auto()
+    NO_VERDICT = enum.auto()
+    NO_LONGER_RENDERS = enum.auto()
+    """Helm renders it for an earlier version, so the upgrade does this harm."""
+
+    UNREADABLE = enum.auto()
+    TEMPLATE = enum.auto()
+    NO_HEADER = enum.auto()
+    BUILD_FAILED = enum.auto()
+    CHART_FAILED = enum.auto()
+    REMOTE_BASE = enum.auto()
+    REMOTE_DEPENDENCY = enum.auto()
+    NOT_RENDERED = enum.auto()
+    """The command renders only with ``--render``."""
+    NOT_VALIDATED = enum.auto()
+    """No version serves its API version, or can decode it."""
+
+    NO_DEFINITION = enum.auto()
+    DEFINITION_REFUSED = enum.auto()
+    DEFINITION_CONFLICT = enum.auto()
+    OTHER_NAMESPACE = enum.auto()
+    ENCRYPTED = enum.auto()
+    PATCH = enum.auto()
+    INCOMPLETE_BASE = enum.auto()
+    COMPONENT = enum.auto()
+    EMPTY = enum.auto()
+    VALUES_FAILED = enum.auto()
+    VALUES_UNUSED = enum.auto()
+    RELEASE = enum.auto()
+    GIT_SOURCE = enum.auto()
+    OTHER_FORMAT = enum.auto()
+    NOT_ENTERED = enum.auto()
+    TOOL_SETTINGS = enum.auto()
+    NO_OBJECT = enum.auto()
+
+    # These leave only pods open. :mod:`lab.tools.common.unevaluated` explains them.
+    DISABLED = enum.auto()
+    BLOCK = enum.auto()
+    CUSTOM = enum.auto()
+    OVERRIDES = enum.auto()
+    CODE = enum.auto()
+    FIELD = enum.auto()
+    SCOPE = enum.auto()
+    ADMISSION = enum.auto()
+
+    def fails(self, *, allows_unjudged: bool = False) -> bool:
+        """Return whether it fails the check. ``--allow-unjudged`` excuses only facts about the input."""
+        return self in _ALWAYS_FAILING or (self in _FAILING and not allows_unjudged)
+
+
+_ALWAYS_FAILING = frozenset({Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT, Gap.NO_LONGER_RENDERS})
+_FAILING = frozenset(
+    {
+        Gap.UNREADABLE, Gap.TEMPLATE, Gap.NO_HEADER, Gap.BUILD_FAILED, Gap.CHART_FAILED, Gap.REMOTE_BASE,
+        Gap.REMOTE_DEPENDENCY, Gap.NOT_RENDERED, Gap.NOT_VALIDATED,
+    }
+)  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class Unjudged:
+    """A directory, file or object, and why it has no answer."""
+
+    gap: Gap
+    file: str
+    noun: str = "file"
+    error: str = ""
+    """What the parser, helm, Kustomize or a server has said."""
+    _: KW_ONLY
+    line: int | None = None
+    title: str = ""
+    subject: Title | None = None
+    """The object, which ``title`` describes. ``group`` is its API group."""
+    group: str = ""
+    namespace: str | None = None
+    values: str = ""
+    overlay: str | None = None
+    """The values file or the kustomization that has rendered the object."""
+    command: str = ""
+    """One that gives the answer for it. ``for_all`` does so for all parts with this gap."""
+    for_all: str = ""

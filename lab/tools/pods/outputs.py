@@ -1,0 +1,233 @@
+"""Choose the rendered texts in which pods are looked for, and track which files they replace."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import chain
+from pathlib import Path
+
+from lab.core.formatting import group_pairs
+from lab.core.texts import read_if_possible
+from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
+from lab.tools.common.fragments import has_sign_of_pods
+from lab.tools.common.gaps import CHART, Gap, Unjudged
+from lab.tools.helm import charts
+from lab.tools.helm import versions as helm
+from lab.tools.helm.accounting import list_excluded
+from lab.tools.helm.known_charts import Charts
+from lab.tools.helm.template import TemplateCall
+from lab.tools.pods import repetitions
+from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
+from lab.tools.reader.walk import InputReader, InputText
+
+Served = Mapping[tuple[str, int], ChartRendering]
+"""What charts have rendered for the API servers, by their directory and the minor version."""
+
+
+@dataclass
+class RenderedUnit:
+    """A chart, an outermost kustomization or an overlay. It can have a ``failure`` for only some versions."""
+
+    root: str
+    is_chart: bool
+    failure: Unjudged | None = None
+    call: TemplateCall | None = None
+    """The one that has rendered a chart for its newest version."""
+    sources: set[object] = field(default_factory=set)
+    """The identities of the files that a kustomization reads."""
+    workload_files: frozenset[str] = frozenset()
+    """Those of them that define pods. Kustomizations that share one are alternatives."""
+    outputs: dict[str, list[InputText]] = field(default_factory=dict)
+    """The rendered objects, by the file that they are attributed to."""
+    by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
+    """The output of a chart, by the name that helm gives to its template."""
+    namespaces: set[str] = field(default_factory=set)
+    """The namespaces in the output of a kustomization."""
+
+    @property
+    def argument(self) -> str:
+        """The directory, for a command line."""
+        return shlex.quote(format_argument(self.root))
+
+
+class RenderedInput:
+    """The outputs of the charts with their default values, and of the kustomizations.
+
+    An included kustomization counts if it is an overlay, because that may be deployed by itself: of ``all`` ->
+    ``prod`` -> ``base``, where ``base`` only lists manifests, ``all`` and ``prod`` count.
+    """
+
+    def __init__(self, reader: InputReader, releases: Mapping[int, str], served: Served) -> None:
+        self.selection = reader.selection
+        self._kustomizations = reader.kustomizations
+        self._known_charts = reader.known_charts
+        built = list(_list_kustomizations(reader))
+        roots = set(reader.kustomizations.roots)
+        # An included overlay need not be complete. If it is not, it is only a base of the others.
+        self._bases = [unit for unit in built if not (unit.outputs or unit.root in roots)]
+        self.units = [
+            *_list_charts(reader, releases, served),
+            *(own for own in built if own.outputs or own.root in roots),
+        ]
+        self._by_folder = {(unit.is_chart, os.path.realpath(unit.root)): unit for unit in self.units}
+        self._by_output: dict[str, RenderedUnit] = {}
+        for unit in self.units:
+            self._by_output |= dict.fromkeys(unit.outputs, unit)
+        rendered = [unit for unit in self.units if unit.outputs]
+        self._charts = {os.path.abspath(unit.root): unit for unit in rendered if unit.is_chart}
+        self._output_files = set(map(identify_file, self._by_output))
+        self._replaced = self._identify_replaced_files()
+        reader.kustomizations.replace_roots((), {file: unit.root for file, unit in self._by_output.items()})
+
+    def _identify_replaced_files(self) -> set[object]:
+        used: set[object] = set()
+        still_needed: set[object] = set()
+        for unit in self.units:
+            if unit.outputs:
+                used |= unit.sources
+            else:
+                still_needed |= unit.sources - self._identify_built_parts(unit)
+        return used - still_needed
+
+    def _identify_built_parts(self, failed: RenderedUnit) -> set[object]:
+        """Return the files of a failed kustomization that one inside it has built for the same namespace."""
+        built: set[object] = set()
+        for unit in self.units:
+            if not (unit.outputs and unit.sources < failed.sources):
+                continue
+            inclusions = chain.from_iterable(map(self._kustomizations.find_inclusions, unit.workload_files))
+            if all(entry.namespace in (None, *unit.namespaces) for entry in inclusions if entry.root == failed.root):
+                built |= unit.sources
+        return built
+
+    def find_unit(self, root: str, *, is_chart: bool) -> RenderedUnit | None:
+        """Return the chart or kustomization in a directory, if it is one of those to render."""
+        return self._by_folder.get((is_chart, os.path.realpath(root)))
+
+    def find_origin(self, file: str) -> RenderedUnit | None:
+        """Return the unit whose output is attributed to a file."""
+        return self._by_output.get(file)
+
+    def find_chart_unit(self, path: str) -> RenderedUnit | None:
+        """Return the rendered chart that a file or directory is a part of."""
+        for parent in _list_parents(path):
+            unit = self._charts.get(parent)
+            if unit and self._known_charts.is_part(path, unit.root):
+                return unit
+        return None
+
+    def list_charts(self) -> list[RenderedUnit]:
+        """Return the charts that were rendered."""
+        return list(self._charts.values())
+
+    def list_builds(self, file: str) -> list[RenderedUnit]:
+        """Return the kustomizations that were built from a file."""
+        key = identify_file(file)
+        return [unit for unit in self.units if unit.outputs and key in unit.sources]
+
+    def is_generator_input(self, file: str) -> bool:
+        """Return whether the builds read a file neither as a resource nor as a patch."""
+        is_resource = any(os.path.realpath(file) in unit.workload_files for unit in self.units)
+        return not is_resource and not self._kustomizations.find_owner(file)
+
+    def find_unbuilt_base(self, file: str) -> str | None:
+        """Return a kustomization that includes a file, and was built only as a part of others."""
+        key = identify_file(file)
+        return next((unit.root for unit in self._bases if key in unit.sources), None)
+
+    def is_replaced(self, path: str, *, is_named: bool = False) -> bool:
+        """Return whether rendered output stands for a file or directory of the input.
+
+        A plain manifest is still evaluated as it is written if the command line names it, or if it lies in a chart but
+        outside of ``templates``, as ``files/job.yaml`` does.
+        """
+        key = identify_file(path)
+        if key in self._output_files:
+            return True
+        if key in self._replaced:
+            return not (is_named and _is_plain_workload(path) and not self._kustomizations.find_owner(path))
+        chart = self.find_chart_unit(path)
+        if chart is None:
+            return False
+        is_data = "templates" not in Path(os.path.relpath(path, chart.root)).parts
+        return not ((is_named or is_data) and _is_plain_workload(path))
+
+
+def _list_parents(path: str) -> Iterator[str]:
+    """Yield the absolute directories above a path. This runs for every file, and `Path.parents` is slow."""
+    child = os.path.abspath(path)
+    while (parent := os.path.dirname(child)) != child:
+        yield parent
+        child = parent
+
+
+def _is_plain_workload(file: str) -> bool:
+    """Return whether a file is a manifest with pods that can be applied as it is."""
+    text = read_if_possible(file) if file.lower().endswith(MANIFEST_SUFFIXES) else ""
+    return "apiVersion" in text and "{{" not in text and has_sign_of_pods(text)
+
+
+def _list_kustomizations(reader: InputReader) -> Iterator[RenderedUnit]:
+    """Yield each kustomization. An object that nested ones repeat stays only in the output of the outermost."""
+    known = reader.kustomizations
+    counted = [
+        own for own in reader.builds if own.documents and (own.folder in known.roots or known.is_overlay(own.folder))
+    ]
+    objects = {}
+    for build in counted:
+        texts = (text for text, origin in build.documents if not reader.is_excluded(origin, build))
+        objects[build.folder] = repetitions.list_objects(texts)
+    for build in reader.builds:
+        unit = RenderedUnit(build.folder, is_chart=False, failure=build.failure)
+        unit.sources = set(map(identify_file, build.references.files))
+        unit.workload_files = reader.list_workload_files(build)
+        if (own := objects.get(build.folder)) is not None:
+            unit.namespaces = {obj.namespace for obj in own}
+            for outer in counted:
+                if outer.includes(build):
+                    own = repetitions.drop_repeated(own, objects[outer.folder])
+            text = RenderedText("---\n".join(obj.text for obj in own))
+            unit.outputs = {build.file: [InputText(text, build.file)] if own else []}
+        yield unit
+
+
+def _list_charts(reader: InputReader, releases: Mapping[int, str], served: Served) -> Iterator[RenderedUnit]:
+    """Yield each chart. It is rendered for those of the releases for which no server has had it rendered."""
+    groups = {own.folder: helm.group_minors(own.chart, tuple(releases)) for own in reader.charts.inputs}
+    jobs = {}
+    for chart in reader.charts.inputs:
+        for *_, minor in groups[chart.folder]:
+            if (chart.folder, minor) not in served:
+                jobs[chart.folder, minor] = RenderingJob(chart, chart.variants[0], releases[minor])
+    renderings = {**served, **dict(zip(jobs, render_all(list(jobs.values()), reader.selection), strict=True))}
+    for folder, own in groups.items():
+        yield _merge_chart(folder, {group: renderings[folder, group[-1]] for group in own}, reader)
+
+
+def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], reader: InputReader) -> RenderedUnit:
+    errors = {minors: own.error for minors, own in by_minors.items() if own.error}
+    outputs = {minors: own.output for minors, own in by_minors.items() if not own.error}
+    unit = RenderedUnit(folder, is_chart=True, call=by_minors[max(outputs)].call if outputs else None)
+    unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
+    excluded = list_excluded(reader.known_charts.open(folder), reader.listing.exclusions) if outputs else set()
+    for source, texts in unit.by_source.items():
+        file = _attribute(folder, source, reader.known_charts)
+        kept = [] if source in excluded else texts
+        unit.outputs.setdefault(file, []).extend(InputText(text, file, source=f"{folder}: {source}") for text in kept)
+    if errors:
+        gap = by_minors[min(errors)].gap or Gap.CHART_FAILED
+        unit.failure = Unjudged(gap, folder, CHART, helm.describe_failure(errors, len(by_minors)))
+    elif not unit.outputs:
+        unit.failure = Unjudged(Gap.EMPTY, folder, CHART, "helm rendered no object")
+    return unit
+
+
+def _attribute(chart: str, source: str, known_charts: Charts) -> str:
+    """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
+    template = known_charts.open(chart).by_source.get(source)
+    if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):
+        return template.location.name
+    return known_charts.open(chart).chart.location.join(charts.CHART_FILE).name

@@ -1,0 +1,75 @@
+"""List the objects that a chart renders with each of its values."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.core.formatting import group_pairs
+from lab.manifest.read import identify_file
+from lab.tools.common.gaps import Unjudged
+from lab.tools.helm.accounting import is_excluded
+from lab.tools.helm.chart import Location
+from lab.tools.helm.charts import CHART_FILE
+from lab.tools.helm.versions import split_by_template
+from lab.tools.reader.charts import ChartInput
+from lab.tools.reader.objects import list_parts, read_rendered
+from lab.tools.reader.parts import ObjectPart, Part, Role, Unit, digest_object
+from lab.tools.reader.rendering import ChartRendering
+from lab.tools.reader.walk import InputSelection, add_keys
+
+
+def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -> list[ChartRendering]:
+    """Return the renderings of one chart with their parts. The defaults come first.
+
+    An object names the first one with the same content as its original. An object of the defaults is only a base if
+    deployed values render it differently, because the defaults can be placeholders.
+    """
+    first: dict[tuple[str, bytes], ObjectPart] = {}
+    changed = set()
+    repeated = set()
+    lists: list[list[Part]] = [list(_list_parts(rendering, selection)) for rendering in renderings]
+    for parts in lists:
+        for index, part in enumerate(parts):
+            if isinstance(part, Unjudged):
+                continue
+            original = first.setdefault((part.item.file, digest_object(part.value)), part)
+            if original.unit != part.unit:
+                parts[index] = replace(part, original=original.key)
+            if part.unit.values and part.role is Role.DEPLOYED:
+                changed.add((part.item.file, part.group_kind) if original is part else None)
+                repeated.add(original.key)
+    for index, part in enumerate(lists[0]):
+        if isinstance(part, ObjectPart) and (part.item.file, part.group_kind) in changed and part.key not in repeated:
+            lists[0][index] = replace(part, role=Role.BASE)
+    return [replace(rendering, parts=parts) for rendering, parts in zip(renderings, lists, strict=True)]
+
+
+def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterator[Part]:
+    chart, variant, *_ = rendering.job
+    unit = Unit(
+        name=f"{chart.folder} with {variant.name}" if variant.files else chart.folder,
+        folder=chart.folder,
+        is_rendered=True,
+        is_chart=True,
+        workload_sources=frozenset([os.path.realpath(chart.folder)]),
+        settings=(*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name),
+        values="" if selection.values else variant.name,
+    )
+    for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
+        location = _locate(chart, template)
+        is_read_as_written = template.startswith("crds/") and identify_file(location.file) in selection.listing.files
+        if not (is_read_as_written or is_excluded(location, selection.listing.exclusions)):
+            documents = [document for text in texts for document in read_rendered(text, location.name)]
+            keyed = add_keys(documents, f"{unit.name}: {template}")
+            yield from list_parts(keyed, unit, variant.role, selection.namespace)
+
+
+def _locate(chart: ChartInput, template: str) -> Location:
+    """Return where a file of helm's output comes from. A subchart can have an alias, and can be an archive."""
+    for part, path in sorted(chart.chart.walk(), key=lambda entry: -len(entry[1])):
+        prefix = "".join(f"charts/{dependency.name}/" for dependency in path)
+        if template.startswith(prefix):
+            return part.location.join(template.removeprefix(prefix))
+    return chart.chart.location.join(CHART_FILE)
