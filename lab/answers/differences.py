@@ -7,8 +7,8 @@ from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.answers.documents import Answer, Answers, Request, Source
-from lab.answers.outcomes import GONE, Outcome, State, list_containers
+from lab.answers.documents import Answers, ClusterAnswer, Request, Source
+from lab.answers.outcomes import GONE, PodOutcome, State, list_containers
 from lab.answers.paths import ABSENT, PathDifference, compare_paths
 from lab.core.model import JSON
 from lab.rules.messages import STRICT_ERRORS
@@ -125,7 +125,9 @@ class _Rated(NamedTuple):
     words: tuple[str, ...] = ()
 
 
-def pair_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> dict[Request, tuple[Answer, Answer]]:
+def pair_answers(
+    a: Answers, b: Answers, pods: Container[str] | None = None
+) -> dict[Request, tuple[ClusterAnswer, ClusterAnswer]]:
     """Return both answers to each request that both attempts made.
 
     A list of pods also answers for a pod that it lacks, if that pod runs on the other side and is among the ``pods``
@@ -144,11 +146,11 @@ def pair_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> 
     return pairs
 
 
-def _find_absence(answers: Answers, request: Request) -> Answer | None:
+def _find_absence(answers: Answers, request: Request) -> ClusterAnswer | None:
     dry_run = answers.by_request.get(Request(Source.DRY_RUN, request.pod))
     if request.moment not in answers.pod_lists or (dry_run and dry_run.content["rejection"]):
         return None
-    return Answer({}, answers.pod_lists[request.moment], GONE)
+    return ClusterAnswer({}, answers.pod_lists[request.moment], GONE)
 
 
 def compare_answers(a: Answers, b: Answers, pods: Container[str] | None = None) -> list[Difference]:
@@ -160,7 +162,7 @@ def compare_answers(a: Answers, b: Answers, pods: Container[str] | None = None) 
     return sorted(differences, key=lambda difference: difference.impact)
 
 
-def _compare(source: Source, a: Answer, b: Answer) -> Iterator[_Rated]:
+def _compare(source: Source, a: ClusterAnswer, b: ClusterAnswer) -> Iterator[_Rated]:
     if source in (Source.DRY_RUN, Source.WORKLOAD):
         yield from _compare_responses(a.content, b.content)
     elif source is Source.QUOTA:
@@ -235,7 +237,7 @@ def _rate_path(found: PathDifference) -> Impact:
     return Impact.REPORT if found.steps[0] in ("metadata", "status") else Impact.FIELD
 
 
-def _compare_pods(a: Answer, b: Answer) -> Iterator[_Rated]:
+def _compare_pods(a: ClusterAnswer, b: ClusterAnswer) -> Iterator[_Rated]:
     """If the outcomes differ, so does most of the status, which then adds nothing."""
     assert a.outcome is not None
     assert b.outcome is not None
@@ -255,7 +257,7 @@ def _compare_pods(a: Answer, b: Answer) -> Iterator[_Rated]:
             yield _Rated(found, impact, Timing.MOMENT)
 
 
-def _compare_outcomes(old: Outcome, new: Outcome) -> _Rated:
+def _compare_outcomes(old: PodOutcome, new: PodOutcome) -> _Rated:
     """The kubelet's admission follows from the request. Repetitions decide every other outcome."""
     found = PathDifference(OUTCOME, OUTCOME, old.text, new.text, values=(old, new))
     states = {old.state, new.state}

@@ -12,7 +12,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noise
-from lab.answers.outcomes import Outcome, read_outcome
+from lab.answers.outcomes import PodOutcome, read_outcome
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, Raw
 from lab.kubernetes.responses import list_reasons, list_warnings
@@ -43,12 +43,12 @@ class Request(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ClusterAnswer:
     """What one version returned, without noise. ``file`` is the raw file, and may end with a line number."""
 
     content: JSON
     file: str
-    outcome: Outcome | None = None
+    outcome: PodOutcome | None = None
     """That of a pod."""
 
 
@@ -56,7 +56,7 @@ class Answer:
 class Answers:
     """The answers of an attempt, and the raw files that should have had some but cannot be read."""
 
-    by_request: Mapping[Request, Answer]
+    by_request: Mapping[Request, ClusterAnswer]
     unreadable: tuple[str, ...]
     pod_lists: Mapping[str, str]
     """The file of each moment at which all pods were listed. A pod that it lacks did not exist then."""
@@ -71,7 +71,7 @@ _SNAPSHOT = re.compile(r"((?P<number>\d+)-|(?P<turn>turn-\d+-))?(?P<kind>pods|no
 def read_answers(raw: Raw) -> Answers:
     """Return all answers. That of a request which was repeated, such as a pod's dry run, is the last one."""
     steps = _read_step_names(raw)
-    by_request: dict[Request, Answer] = {}
+    by_request: dict[Request, ClusterAnswer] = {}
     unreadable = []
     pod_lists = {}
     for file in sorted(raw):
@@ -97,20 +97,20 @@ def _read_step_names(raw: Raw) -> dict[str, str]:
     return {}
 
 
-def _read_file(file: str, text: str, steps: Mapping[str, str]) -> Iterator[tuple[Request, Answer]]:
+def _read_file(file: str, text: str, steps: Mapping[str, str]) -> Iterator[tuple[Request, ClusterAnswer]]:
     if file.startswith(ADMISSION_PREFIX):
         yield from _read_admission(file, json.loads(text))
     elif file == dry_run.FILE:
         for number, line in enumerate(text.splitlines(), start=1):
             record = json.loads(line)
-            yield Request(Source.DRY_RUN, record["pod"]), Answer(_read_dry_run(record), f"{file}:{number}")
+            yield Request(Source.DRY_RUN, record["pod"]), ClusterAnswer(_read_dry_run(record), f"{file}:{number}")
     elif match := _SNAPSHOT.fullmatch(file):
         moment = _name_moment(match, steps)
         if match["kind"] == "pods":
             yield from _read_pods(json.loads(text)["items"], moment, file)
             return
         for request, content in _read_snapshot(match["kind"], json.loads(text), moment):
-            yield request, Answer(content, file)
+            yield request, ClusterAnswer(content, file)
 
 
 def _name_moment(snapshot: re.Match[str], steps: Mapping[str, str]) -> str:
@@ -122,22 +122,22 @@ def _name_moment(snapshot: re.Match[str], steps: Mapping[str, str]) -> str:
     return "" if snapshot[0] == f"{snapshot['kind']}.json" else snapshot[0].removesuffix(".json")
 
 
-def _read_pods(pods: list[JSON], moment: str, file: str) -> Iterator[tuple[Request, Answer]]:
+def _read_pods(pods: list[JSON], moment: str, file: str) -> Iterator[tuple[Request, ClusterAnswer]]:
     for pod in pods:
         request = Request(Source.POD, pod["metadata"]["name"], pod["metadata"]["namespace"], moment)
         content = remove_object_noise(pod)
         # The scheduler assigns it. The dry run shows what becomes of one that the pod names itself.
         content.get("spec", {}).pop("nodeName", None)
-        yield request, Answer(content, file, read_outcome(pod.get("status", {})))
+        yield request, ClusterAnswer(content, file, read_outcome(pod.get("status", {})))
 
 
-def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, Answer]]:
+def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, ClusterAnswer]]:
     """The ``original`` is the pod as the user wrote it, and the ``owner`` its Deployment or other workload."""
-    yield Request(Source.DRY_RUN, record["pod"]), Answer(_read_dry_run(record["original"]), file)
+    yield Request(Source.DRY_RUN, record["pod"]), ClusterAnswer(_read_dry_run(record["original"]), file)
     if replicas := record.get("replicas"):
-        yield Request(Source.QUOTA, record["pod"]), Answer({"admitted": replicas["admitted"]}, file)
+        yield Request(Source.QUOTA, record["pod"]), ClusterAnswer({"admitted": replicas["admitted"]}, file)
     if "owner" in record:
-        yield Request(Source.WORKLOAD, record["pod"]), Answer(_read_dry_run(record["owner"]), file)
+        yield Request(Source.WORKLOAD, record["pod"]), ClusterAnswer(_read_dry_run(record["owner"]), file)
 
 
 def _read_dry_run(response: JSON) -> JSON:
@@ -180,7 +180,7 @@ def _read_events(events: list[JSON]) -> Iterator[tuple[Request, JSON]]:
     yield from by_pod.items()
 
 
-def _merge_events(earlier: Answer, later: Answer) -> Answer:
+def _merge_events(earlier: ClusterAnswer, later: ClusterAnswer) -> ClusterAnswer:
     reasons = earlier.content | later.content
     merged = {reason: {*earlier.content.get(reason, ()), *later.content.get(reason, ())} for reason in reasons}
-    return Answer(merged, later.file)
+    return ClusterAnswer(merged, later.file)

@@ -21,7 +21,7 @@ class State(enum.IntEnum):
     """It is ready, or has succeeded."""
 
 
-class Outcome(NamedTuple):
+class PodOutcome(NamedTuple):
     """Two outcomes are the same if their ``phase`` and ``state`` are. ``words`` are the cluster's own, if any."""
 
     state: State
@@ -35,30 +35,30 @@ class Outcome(NamedTuple):
         return f"{self.phase}, {self.trouble}" if self.trouble else self.phase
 
 
-GONE = Outcome(State.DOWN, ABSENT)
+GONE = PodOutcome(State.DOWN, ABSENT)
 
 
-def read_outcome(status: JSON) -> Outcome:
+def read_outcome(status: JSON) -> PodOutcome:
     """Return the outcome. The kubelet gives a pod a reason only if it rejects or ends it."""
     containers = list_containers(status)
     phase = status.get("phase", "Unknown")
     words = status.get("message", "")
     if reason := status.get("reason"):
         if not containers:
-            return Outcome(State.REJECTED, f"rejected by the kubelet ({reason})", words=words)
-        return Outcome(State.DOWN, "evicted" if reason == "Evicted" else f"{phase} ({reason})", words=words)
+            return PodOutcome(State.REJECTED, f"rejected by the kubelet ({reason})", words=words)
+        return PodOutcome(State.DOWN, "evicted" if reason == "Evicted" else f"{phase} ({reason})", words=words)
     if phase == "Succeeded":
-        return Outcome(State.UP, phase)
+        return PodOutcome(State.UP, phase)
     for container in containers:
         if trouble := _find_trouble(container):
-            return Outcome(State.DOWN, phase, *trouble)
+            return PodOutcome(State.DOWN, phase, *trouble)
     if phase == "Running":
         is_unready = any(
             entry["type"] == "Ready" and entry["status"] == "False" for entry in status.get("conditions", ())
         )
-        return Outcome(State.UNREADY, phase, "not ready") if is_unready else Outcome(State.UP, phase)
+        return PodOutcome(State.UNREADY, phase, "not ready") if is_unready else PodOutcome(State.UP, phase)
     messages = [condition.get("message") for condition in status.get("conditions", ())]
-    return Outcome(State.DOWN, phase, words=next(filter(None, messages), words))
+    return PodOutcome(State.DOWN, phase, words=next(filter(None, messages), words))
 
 
 def list_containers(status: JSON) -> list[JSON]:

@@ -35,7 +35,7 @@ NO_VALUE = "the raw output has no valid value for it"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Effect:
+class EffectRow:
     """A row of a report's effects table. The expression ``show`` gives the value, and ``good`` its colour."""
 
     label: str
@@ -59,7 +59,7 @@ class Claim:
     falsify: str
     source: str | None = None
     headline: str | None = None
-    effect: Effect | None = None
+    effect: EffectRow | None = None
     line: int
 
     @property
@@ -251,7 +251,7 @@ def _parse_fields(
             if not isinstance(value_node, yaml.MappingNode):
                 raise _make_error(line, "effect must have label and show")
             fields = _parse_fields(value_node, first_line, _EFFECT_KEYS, _EFFECT_REQUIRED)
-            values[key] = Effect(**fields)
+            values[key] = EffectRow(**fields)
         else:
             values[key] = _parse_scalar(key, value_node, line)
     missing = [key for key in required if key not in values]

@@ -15,11 +15,11 @@ from lab.cli.setup import open_releases, warn_about_real_images
 from lab.core import model
 from lab.core.files import explain_os_error
 from lab.core.model import Interrupted, LabError, UsageError
+from lab.release_check.check import check_jobs
+from lab.release_check.jobs import plan_jobs
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.terminal import console
-from lab.upgrade.check import check_jobs
-from lab.upgrade.jobs import plan_jobs
 
 
 def main(arguments: Sequence[str]) -> int:

@@ -9,7 +9,7 @@ import typer
 from lab.cli.setup import get_cache_folder
 
 if TYPE_CHECKING:
-    from lab.tools.helm.dependencies import Downloader
+    from lab.tools.helm.dependencies import ChartDownloader
 
 RenderOption = Annotated[
     bool, typer.Option("--render", help="Render charts and kustomizations with your helm and kubectl.")
@@ -22,10 +22,10 @@ ExcludeOption = Annotated[
 AllowUnjudgedOption = Annotated[bool, typer.Option("--allow-unjudged", help="Let parts that were not judged pass.")]
 
 
-def make_downloader(download: bool) -> Downloader | None:
+def make_downloader(download: bool) -> ChartDownloader | None:
     """Return what fetches charts, if ``--download`` was passed."""
     if not download:
         return None
-    from lab.tools.helm.dependencies import Downloader
+    from lab.tools.helm.dependencies import ChartDownloader
 
-    return Downloader(get_cache_folder())
+    return ChartDownloader(get_cache_folder())

@@ -15,11 +15,11 @@ from lab.cli.input_options import DownloadOption, ExcludeOption, RenderOption, m
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption
+from lab.tools.admission.versions import explain_unchecked
 from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputReader, InputSelection
-from lab.tools.rules.versions import explain_unchecked
 
 if TYPE_CHECKING:
     from lab.tools.scan.answer import Report

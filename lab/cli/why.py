@@ -16,6 +16,7 @@ from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.terminal import console
+from lab.tools.admission.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.tools.cluster.client import ClusterReader
 from lab.tools.common import accounting
 from lab.tools.common.exclusions import Exclusions
@@ -24,7 +25,6 @@ from lab.tools.common.unevaluated import describe_unevaluated
 from lab.tools.pods.load import NO_PODS
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputSelection
-from lab.tools.rules.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.tools.why import table
 from lab.tools.why.computing import assume_node, parse_minors
 from lab.tools.why.diagnosis import diagnose

@@ -65,7 +65,7 @@ def _describe_shortage(folder: Path, least_mib: int) -> str:
     return ""
 
 
-class Watch:
+class DiskWatch:
     """Remembers the first time that one of its disks was full."""
 
     def __init__(self) -> None:
@@ -88,9 +88,9 @@ class Watch:
 
 
 @contextmanager
-def watch(*disks: Disk) -> Iterator[Watch]:
+def watch(*disks: Disk) -> Iterator[DiskWatch]:
     """Watch disks during the block. If it fails after one of them was full, raise DiskFull instead."""
-    watched = Watch()
+    watched = DiskWatch()
     for disk in disks:
         watched.add(disk)
     done = threading.Event()

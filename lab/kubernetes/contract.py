@@ -48,7 +48,7 @@ DISK_THRESHOLDS: Mapping[str, str] = {
 """The kubelet's defaults (``DefaultEvictionHard``). ``mergeDefaultEvictionSettings`` exists only in recent versions."""
 
 
-class Extend(Protocol):
+class ExtendCluster(Protocol):
     """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
 
     def __call__(self, *, with_services: bool, is_for_work: bool) -> None:
@@ -96,7 +96,7 @@ class Cluster:
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
-    extend: Extend | None = None
+    extend: ExtendCluster | None = None
     read_again: Callable[[], Cluster] | None = None
     has_services: bool = False
     read_clock_s: Callable[[], float | None] = lambda: None

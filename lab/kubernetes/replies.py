@@ -33,7 +33,7 @@ _SUBJECT = re.compile(r'^[\w.]+ "[^"]*" is \w+: ')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cause:
+class RejectionCause:
     """One reason for a rejection, with kubectl's ``text``. ``field`` is empty if it is about the whole object."""
 
     field: str = ""
@@ -46,7 +46,7 @@ class Reply:
     """``status`` is None if no response has arrived. An unknown field is among the ``causes``, as it is for kubectl."""
 
     status: int | None
-    causes: tuple[Cause, ...] = ()
+    causes: tuple[RejectionCause, ...] = ()
     warnings: tuple[str, ...] = ()
     stored: JSON = field(default_factory=dict, repr=False)
 
@@ -67,14 +67,16 @@ class Reply:
         return cls._build(response.status, causes, warnings, {})
 
     @classmethod
-    def _build(cls, status: int | None, causes: Iterable[Cause], warnings: Iterable[str], stored: JSON) -> Reply:
+    def _build(
+        cls, status: int | None, causes: Iterable[RejectionCause], warnings: Iterable[str], stored: JSON
+    ) -> Reply:
         """The API server validates a map in any order, so the causes are sorted."""
         found = set() if status == HTTPStatus.CONFLICT else set(causes)
         others = []
         for warning in warnings:
             if warning.startswith(STRICT_ERRORS):
                 _, _, quoted = warning.partition('"')
-                found.add(Cause(field=quoted.removesuffix('"'), type=UNKNOWN_FIELD, text=warning))
+                found.add(RejectionCause(field=quoted.removesuffix('"'), type=UNKNOWN_FIELD, text=warning))
             else:
                 others.append(warning)
         ordered = sorted(found, key=lambda cause: cause.text)
@@ -96,29 +98,29 @@ class Reply:
         return "; ".join([status, *(cause.text for cause in self.causes)])
 
 
-def _read_status(status: int, body: str) -> list[Cause]:
+def _read_status(status: int, body: str) -> list[RejectionCause]:
     with suppress(ValueError, LookupError, TypeError):
         document = json.loads(body)
         entries = document.get("details", {}).get("causes") if status == HTTPStatus.UNPROCESSABLE_ENTITY else None
         if entries:
             return [_read_cause(entry, status) for entry in entries]
-        return [Cause(type=_name_status(status), text=_SUBJECT.sub("", document["message"]))]
-    return [Cause(type=_name_status(status), text=keep_end(body.strip(), 400))]
+        return [RejectionCause(type=_name_status(status), text=_SUBJECT.sub("", document["message"]))]
+    return [RejectionCause(type=_name_status(status), text=keep_end(body.strip(), 400))]
 
 
-def _read_cause(entry: JSON, status: int) -> Cause:
+def _read_cause(entry: JSON, status: int) -> RejectionCause:
     """The refusal of an admission policy is about no field, and a rule of a definition can be about ``<nil>``."""
     if not entry.get("field"):
-        return Cause(type=_name_status(status), text=entry["message"])
+        return RejectionCause(type=_name_status(status), text=entry["message"])
     kind = _TYPES.get(entry.get("reason", ""), "Invalid value")
-    return Cause(field=entry["field"], type=kind, text=f"{entry['field']}: {entry['message']}")
+    return RejectionCause(field=entry["field"], type=kind, text=f"{entry['field']}: {entry['message']}")
 
 
-def _parse_cause(text: str, status: int | None) -> Cause:
+def _parse_cause(text: str, status: int | None) -> RejectionCause:
     match = _PRINTED_CAUSE.match(text) if status == HTTPStatus.UNPROCESSABLE_ENTITY else None
     if match is None:
-        return Cause(type=_name_status(status), text=text)
-    return Cause(field=match["field"], type=match["type"], text=text)
+        return RejectionCause(type=_name_status(status), text=text)
+    return RejectionCause(field=match["field"], type=match["type"], text=text)
 
 
 def _name_status(status: int | None) -> str:

@@ -21,7 +21,7 @@ from lab.report import article
 from lab.report.selection import Group, StageTable
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
 from lab.results.choice import get_sort_key
-from lab.results.identity.revisions import Change
+from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
@@ -246,7 +246,7 @@ class Analysis:
             sentences = [f"Another release of the lab measured {labels}, so these results have separate tables."]
         else:
             sentences = [f"The lab set up other nodes for {labels}, so these results have separate tables."]
-        changes: list[Change] = []
+        changes: list[RevisionChange] = []
         for table in self.group.comparisons.values():
             changes.extend(table.missed_changes)
         if changes:

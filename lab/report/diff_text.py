@@ -10,7 +10,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import escape, protect, strip_markup, table
 from lab.core.texts import printable
 from lab.report.changes import shared_cores
-from lab.report.changes.entries import Entry, list_entries
+from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, Line, format_markdown, lay_out, summarize
 from lab.report.changes.wording import ARROW, join_names
 from lab.report.diff import Diff, EffectPair
@@ -88,7 +88,7 @@ def _has_versions(diff: Diff) -> bool:
     return max(len(diff.a.cells), len(diff.b.cells)) > 1
 
 
-def _write_heading(diff: Diff, entries: Sequence[Entry]) -> str:
+def _write_heading(diff: Diff, entries: Sequence[ChangeEntry]) -> str:
     if diff.is_with_itself:
         return diff.summarize()
     own = diff.drop_fillers()

@@ -23,7 +23,7 @@ RATIO_EFFECT = "percent(ratio)"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Outcome:
+class FindingOutcome:
     """What the lab and the article found for a cell. ``agrees`` is None unless both have a value."""
 
     text: str
@@ -38,7 +38,7 @@ class Finding:
 
     label: str
     stage: str
-    outcomes: Sequence[Outcome]
+    outcomes: Sequence[FindingOutcome]
     topic: str = ""
 
 
@@ -58,7 +58,7 @@ def is_near(measured: float, published: float) -> bool:
 
 
 def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
-    outcomes = [Outcome(text=text, good=good) for text, good in row.texts]
+    outcomes = [FindingOutcome(text=text, good=good) for text, good in row.texts]
     plain = Finding(label=row.label, stage=row.stage, outcomes=outcomes)
     if claim.id not in TOPICS or not article_values.has_same_pods(analysis.group.comparisons[claim.stage]):
         return plain
@@ -73,7 +73,7 @@ def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequ
     return replace(plain, outcomes=compared, topic=TOPICS[claim.id])
 
 
-def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: Outcome) -> Outcome:
+def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: FindingOutcome) -> FindingOutcome:
     assert claim.effect is not None
     published_view = article_values.build_view(article_values.get_points(cell))
     if claim.effect.show == RATIO_EFFECT:
@@ -88,7 +88,7 @@ def _compare_effect(claim: Claim, cell: Cell, view: Mapping[str, Any], outcome: 
     return replace(outcome, published=text, agrees=agrees)
 
 
-def _compare_ratio(measured: object, published: float | None, outcome: Outcome) -> Outcome:
+def _compare_ratio(measured: object, published: float | None, outcome: FindingOutcome) -> FindingOutcome:
     if published is not None:
         outcome = replace(outcome, published=f"{published:.1%}")
     if not isinstance(measured, int | float):

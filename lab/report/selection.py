@@ -25,7 +25,7 @@ from lab.results.choice import (
 )
 from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity
-from lab.results.identity.revisions import Change, mark_changes
+from lab.results.identity.revisions import RevisionChange, mark_changes
 from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import Reading
 from lab.results.store import QUICK_RUN, Attempt
@@ -56,7 +56,7 @@ class StageTable:
         return self.attempts[0].stage
 
     @property
-    def missed_changes(self) -> tuple[Change, ...]:
+    def missed_changes(self) -> tuple[RevisionChange, ...]:
         """The changes in the lab since these attempts that would have affected them."""
         return self.identities[self.attempts[0].cell.name].missed_changes
 

@@ -11,7 +11,7 @@ from lab.core.markdown import bullets, escape, escape_controls, paragraph, prote
 from lab.core.model import Cell, Verdict
 from lab.report import article, article_remarks, reproduction
 from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
-from lab.report.findings import Outcome, list_findings
+from lab.report.findings import FindingOutcome, list_findings
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
@@ -342,7 +342,7 @@ def _build_effects_grid(analysis: Analysis, cells: Sequence[Cell]) -> Grid:
     return _build_overview_grid(cells, "What happens", rows, analysis.name_column)
 
 
-def _build_article_entry(outcome: Outcome) -> Entry:
+def _build_article_entry(outcome: FindingOutcome) -> Entry:
     if outcome.agrees is False:
         return Entry((), f"{outcome.published} (differs)", tone="bad")
     return Entry((), outcome.published or PLACEHOLDER)

@@ -22,7 +22,7 @@ _DIGEST_CHARS = 16
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class SummaryCheck:
     """The result of a check. ``text`` continues a sentence that starts with the file's name."""
 
     is_current: bool
@@ -36,7 +36,7 @@ def render_marked(analyses: Sequence[Analysis], selection: Selection, notes: str
     return f"{text}\n<!-- node lab {__version__}, {digests} -->\n"
 
 
-def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: str) -> Answer:
+def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: str) -> SummaryCheck:
     """Compare the text of a summary, which is empty if there is none, with the stored results.
 
     A summary of this release must be exactly what `lab summary` would write. One of another release passes if it has
@@ -47,9 +47,9 @@ def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: 
     marker = _MARKER.search(text)
     is_own = marker is not None and marker["release"] == __version__
     if is_own and text == render_marked(analyses, selection, notes):
-        return Answer(is_current=True, text="is up to date")
+        return SummaryCheck(is_current=True, text="is up to date")
     if any(analysis.warnings for analysis in analyses):
-        return Answer(is_current=False, text="cannot be verified: correct the errors in the experiment's files")
+        return SummaryCheck(is_current=False, text="cannot be verified: correct the errors in the experiment's files")
     if marker:
         difference = _compare_marker(text, marker, selection, notes)
         if is_own and not difference:
@@ -60,11 +60,13 @@ def check(text: str, analyses: Sequence[Analysis], selection: Selection, notes: 
         return _reject("cannot be verified, because it has neither a marker nor the tables of an earlier release")
     if difference:
         return _reject(f"is out of date ({difference})")
-    return Answer(is_current=True, text="is up to date: another release wrote it from the same attempts and verdicts")
+    return SummaryCheck(
+        is_current=True, text="is up to date: another release wrote it from the same attempts and verdicts"
+    )
 
 
-def _reject(reason: str) -> Answer:
-    return Answer(is_current=False, text=f"{reason}: run `lab summary`")
+def _reject(reason: str) -> SummaryCheck:
+    return SummaryCheck(is_current=False, text=f"{reason}: run `lab summary`")
 
 
 def _compare_marker(text: str, marker: re.Match[str], selection: Selection, notes: str) -> str:

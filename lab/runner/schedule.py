@@ -14,7 +14,7 @@ from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
 from lab.results.choice import choose
 from lab.results.identity import revisions
-from lab.results.identity.compare import Difference, compare
+from lab.results.identity.compare import IdentityDifference, compare
 from lab.results.identity.stored import identify
 from lab.results.store import Attempt
 from lab.runner import cores
@@ -26,14 +26,14 @@ LOWEST_LIMIT = 3
 """The droplet limit that is assumed if the token may not read the account."""
 
 
-def compare_chosen(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> list[tuple[Attempt, Difference]]:
+def compare_chosen(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> list[tuple[Attempt, IdentityDifference]]:
     """Compare a planned attempt with the one that the summary shows for every cell in the same environment."""
     chosen = choose(lab.store.attempts(stage=stage.name), lab.experiment).chosen
     same_distro = [attempt for attempt in chosen if attempt.cell.distro == cell.distro]
     if not same_distro:
         return []
     planned = lab.identify_plan(stage, cell, plan.options)
-    by_cell: dict[Cell, tuple[Attempt, Difference]] = {}
+    by_cell: dict[Cell, tuple[Attempt, IdentityDifference]] = {}
     for attempt in same_distro:
         difference = compare(identify(attempt, lab.experiment), planned)
         if not difference.environment:

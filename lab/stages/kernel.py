@@ -30,7 +30,7 @@ from lab.stages.common.context import REJECTED, StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Subject, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 FAILURES_FILE = "not-running.json"
 
@@ -101,15 +101,15 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
         pod = node.pods[name]
         for entry in _iter_settings(pod, names_containers=names_containers):
             (quantity,) = entry.row
-            settings.append(replace(entry, column=label, subject=Subject(name, quantity)))
+            settings.append(replace(entry, column=label, subject=TableSubject(name, quantity)))
         for container in pod.containers:
             owner = f"{label}, container {container.name}" if names_containers else label
             score = format_known(container.oom_score)
-            scores.append(Entry((owner,), score, "oom_score", subject=Subject(name, "oom_score")))
+            scores.append(Entry((owner,), score, "oom_score", subject=TableSubject(name, "oom_score")))
     weights = []
     for name in sorted(node.parents):
         weight = format_file(WEIGHT, node.parents[name])
-        weights.append(Entry((name,), weight, WEIGHT, subject=Subject("", f"{name} {WEIGHT}")))
+        weights.append(Entry((name,), weight, WEIGHT, subject=TableSubject("", f"{name} {WEIGHT}")))
     return [
         Table(("Setting",), settings),
         Table(("Slice",), weights, "details"),

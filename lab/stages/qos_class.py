@@ -16,7 +16,7 @@ from lab.stages.common.context import POD_START_S, RunningPod, StageContext, des
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
 from lab.stages.common.pod_values import PODS
-from lab.stages.common.tables import Entry, Labels, Subject, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 pods = partial(Experiment.select_pods, stage="class")
 
@@ -93,7 +93,7 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
                 format_known(status),
                 "status.qosClass",
                 choose_tone(status, spec),
-                subject=Subject(name, "class"),
+                subject=TableSubject(name, "class"),
             ),
             Entry(
                 (label,),
@@ -107,7 +107,7 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
                 _describe_block(block),
                 "spec.resources",
                 is_default=block != "{}",
-                subject=Subject(name, "pod-level block"),
+                subject=TableSubject(name, "pod-level block"),
             ),
         ]
     return [Table(("Pod",), entries)]

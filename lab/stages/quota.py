@@ -17,7 +17,7 @@ from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
-from lab.stages.common.tables import Entry, Labels, Subject, Table, Tone, format_known, label_pods
+from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
@@ -97,13 +97,13 @@ class QuotaAdmission:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answers:
+class QuotaAnswers:
     """The admission results by pod name."""
 
     pods: Mapping[str, QuotaAdmission]
 
 
-def parse(raw: Raw) -> Answers:
+def parse(raw: Raw) -> QuotaAnswers:
     """Parse the responses; raise ParseError unless the quota existed before and after them."""
     try:
         responses = {name: json.loads(text) for name, text in raw.items() if name.startswith("answer-")}
@@ -124,7 +124,7 @@ def parse(raw: Raw) -> Answers:
             stored=name in stored,
             source=f"answer-{name}-create.json:1",
         )
-    return Answers(pods=admissions)
+    return QuotaAnswers(pods=admissions)
 
 
 def _parse_pod_name(file: str) -> str:
@@ -148,10 +148,10 @@ POD = Record[QuotaAdmission](
     [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota", rule=RESPONSE)],
     locate=locate_pod,
 )
-RECORD = Record[Answers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])
+RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])
 
 
-def tables(answers: Answers, labels: Labels) -> list[Table]:
+def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
     """Return the result for every pod, and that of the dry run if any differs."""
     tones: dict[str | None, Tone] = {"refused": "bad-if-changed"}
     entries = []
@@ -164,14 +164,14 @@ def tables(answers: Answers, labels: Labels) -> list[Table]:
                 format_known(real),
                 "Creation",
                 tones.get(real, ""),
-                subject=Subject(name, "answer of the quota"),
+                subject=TableSubject(name, "answer of the quota"),
             ),
             Entry((label,), format_known(dry), "Dry run", tones.get(dry, ""), is_default=dry == real),
         ]
     return [Table(("Pod",), entries)]
 
 
-def notes(answers: Answers, labels: Labels) -> list[str]:
+def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
     """List the messages with which the quota refused pods, once each, and the other errors by pod."""
     lines = []
     for name, label in label_pods(answers.pods, labels):

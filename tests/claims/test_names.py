@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
-from lab.claims.language import Effect, judge, parse_claims
+from lab.claims.language import EffectRow, judge, parse_claims
 from lab.claims.shapes import describe_view
 from lab.core.model import Extended, Verdict
 from lab.experiment import Experiment
@@ -47,7 +47,7 @@ def test_unknown_names_are_all_reported(stage, expression, names):
 
 
 def test_the_names_of_an_effect_are_checked():
-    subject = replace(claim("True", "class"), effect=Effect(label="L", show="colour"))
+    subject = replace(claim("True", "class"), effect=EffectRow(label="L", show="colour"))
     (error,) = find_errors([subject], GRACE)
     assert "colour" in error
 

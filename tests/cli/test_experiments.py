@@ -26,10 +26,10 @@ from lab.core.model import (
     Interrupted,
     NodeError,
 )
+from lab.release_check import jobs, pairs, running
 from lab.report.changes import shared_cores
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Rule, Value
-from lab.upgrade import jobs, pairs, running
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 
@@ -138,8 +138,8 @@ def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment,
 def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment, node, runs, capfd, monkeypatch):
     add_experiment(experiment, "other")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
-    collect = running.Runner._collect_finished
-    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
+    collect = running.JobRunner._collect_finished
+    monkeypatch.setattr(running.JobRunner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     assert check([NEW]) == EXIT_OK
     assert runs.folders == [".", "experiments/other", "."]
@@ -573,8 +573,8 @@ def test_builds_of_one_version_are_compared_in_the_typed_order(monkeypatch, hash
 def test_a_node_that_fails_after_its_last_stage_is_not_run_again(experiment, runs, monkeypatch):
     add_experiment(experiment, "other")
     monkeypatch.setattr(running, "_get_exit_code", lambda job, code: EXIT_NODE)
-    collect = running.Runner._collect_finished
-    monkeypatch.setattr(running.Runner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
+    collect = running.JobRunner._collect_finished
+    monkeypatch.setattr(running.JobRunner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     check([NEW])
     assert runs.folders == [".", "experiments/other"]

@@ -24,10 +24,10 @@ from lab import stages
 from lab.cli.experiments import plan_run
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
+from lab.release_check.claims import compare_claims
+from lab.release_check.jobs import plan_jobs
 from lab.report.ci import REFERENCE_NOTE
 from lab.results.store import Store
-from lab.upgrade.claims import compare_claims
-from lab.upgrade.jobs import plan_jobs
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT
 from tests.helpers.bundled_results import ship

@@ -6,15 +6,17 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import CleanupError, Interrupted, NodeError, UsageError
-from lab.kubernetes.replies import Cause
-from lab.tools.check.answers import Answer
+from lab.kubernetes.replies import RejectionCause
+from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.servers import Servers
 from lab.tools.tryout import run
 from lab.tools.tryout.report import choose_exit_code
 from tests.tools.check.fakes import build_exchange
 from tests.tools.check.samples import SETTINGS, join, write_deployment, write_files, write_object, write_policy
 
-INVALID = Answer(status=422, causes=(Cause(field="spec.a", type="Invalid value", text="spec.a: Invalid value"),))
+INVALID = ServerAnswer(
+    status=422, causes=(RejectionCause(field="spec.a", type="Invalid value", text="spec.a: Invalid value"),)
+)
 WEB = write_deployment("web, namespace: shop")
 QUOTA = write_object("ResourceQuota", "team, namespace: shop")
 
@@ -26,9 +28,9 @@ def try_files(node, tmp_path, monkeypatch, capfd):
     def answer(cell, entry):
         kind = entry.obj["kind"]
         if kind == "Pod":
-            return Answer(status=201, stored={"kind": "Pod", "status": {"qosClass": "Burstable"}})
+            return ServerAnswer(status=201, stored={"kind": "Pod", "status": {"qosClass": "Burstable"}})
         is_new = cell.minor == 37 and (kind == "NetworkPolicy" or "old" in entry.obj["metadata"]["name"])
-        return INVALID if kind == "ResourceQuota" or is_new else Answer(status=201)
+        return INVALID if kind == "ResourceQuota" or is_new else ServerAnswer(status=201)
 
     def ask(servers, cells, source):
         return {cell: build_exchange(source, cell, lambda entry, cell=cell: answer(cell, entry)) for cell in cells}

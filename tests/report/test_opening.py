@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
-from lab.claims.language import Effect, parse_claims
+from lab.claims.language import EffectRow, parse_claims
 from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import summary, terminal
@@ -137,7 +137,7 @@ def test_a_headline_has_no_value_that_is_falsified_or_was_not_measured(readings)
     assert headline.startswith("On 1.36 a pod")
     assert "only 11% of" in headline
 
-    unmeasured = replace(claim, effect=Effect(label="CPU", show="absent"))
+    unmeasured = replace(claim, effect=EffectRow(label="CPU", show="absent"))
     assert find(readings, AFFECTED).write_headline(unmeasured) == ""
 
 

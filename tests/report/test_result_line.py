@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.claims.judge import judge
-from lab.claims.language import Effect
+from lab.claims.language import EffectRow
 from lab.report.result_line import describe_result
 from lab.results.reading import Reading
 from lab.stages import by_name
@@ -19,7 +19,7 @@ HELD = replace(PLAIN, predict="True", falsify="False")
 FALSIFIED = replace(PLAIN, id="wrong", predict="False", falsify="pods['be'].status_class == 'BestEffort'")
 UNKNOWN = replace(PLAIN, id="open", predict="True", falsify="pods['absent'].status_class == 'BestEffort'")
 MISSED = replace(PLAIN, id="close", predict="False", falsify="False")
-GOOD = replace(HELD, effect=Effect(label="Survives", show="'yes'", good="True"))
+GOOD = replace(HELD, effect=EffectRow(label="Survives", show="'yes'", good="True"))
 
 
 def describe(version, stage, given, *, problem="", warning=""):
@@ -48,7 +48,7 @@ def test_a_stage_gives_its_main_finding(version, stage, finding):
 
 @pytest.mark.parametrize(("headline", "finding"), [(None, "It dies."), ("It dies {effect}", "It dies twice.")])
 def test_a_bad_effect_comes_before_good_news(headline, finding):
-    effect = Effect(label="Is killed", show="'twice'", good="False")
+    effect = EffectRow(label="Is killed", show="'twice'", good="False")
     bad = replace(HELD, id="bad", title="It dies", headline=headline, effect=effect)
     assert describe(OLD, "class", [replace(GOOD, headline="It survives"), bad]).endswith(f"held. {finding}")
 
@@ -69,7 +69,7 @@ def test_a_falsified_claim_gives_what_was_found_and_no_good_news():
     ("headline", "finding"), [("It is {effect}", "It is 4.7."), ("It is 5", "Claim close: predicted False.")]
 )
 def test_a_missed_claim_gives_only_a_headline_with_the_measured_value(headline, finding):
-    missed = replace(MISSED, headline=headline, effect=Effect(label="Factor", show="4.7"))
+    missed = replace(MISSED, headline=headline, effect=EffectRow(label="Factor", show="4.7"))
     assert describe(OLD, "class", [missed]).endswith(f"MISSED (close). {finding}")
 
 

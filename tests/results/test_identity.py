@@ -15,7 +15,7 @@ from lab.experiment import Experiment
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.report.selection import select
 from lab.results.choice import format_attempt
-from lab.results.identity.compare import Difference, compare, identify_plan
+from lab.results.identity.compare import IdentityDifference, compare, identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION, SOURCES
 from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import read_all
@@ -34,7 +34,7 @@ NEW = cell_of("v1.37.1")
 LOCAL = {"provider": "local", "vcpus": "2", "memory_class": "4096 MiB"}
 WEB = '[cases.web]\nrequests = { cpu = "100m" }\n'
 EDITED_WEB = WEB.replace("100m", "200m")
-SAME = Difference(inputs=(), environment=(), release=())
+SAME = IdentityDifference(inputs=(), environment=(), release=())
 
 
 @pytest.fixture

@@ -39,9 +39,9 @@ from lab.rules import qos
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.validation import find_validation_errors
 from lab.stages import dry_run
-from lab.tools.rules.overhead import apply_overhead
-from lab.tools.rules.resource_errors import find_resource_errors
-from lab.tools.rules.versions import CHECKED_MINORS
+from lab.tools.admission.overhead import apply_overhead
+from lab.tools.admission.resource_errors import find_resource_errors
+from lab.tools.admission.versions import CHECKED_MINORS
 from lab.tools.why.advice import apply_changes
 from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
 from tests.conftest import NEWEST, ROOT, has_version, require_version

@@ -68,7 +68,7 @@ def _build_refusal(error: ApiError, scope: str) -> ProviderRefusal:
     return ProviderRefusal(message)
 
 
-class Request(NamedTuple):
+class CreationRequest(NamedTuple):
     """A request to create a resource: its ID (None until known) and the Unix time. It is stored as a JSON array."""
 
     resource_id: str | int | None = None
@@ -92,9 +92,9 @@ class Resources:
         self._file = file
         if file.exists():
             stored = json.loads(file.read_text())["asked"]
-            self.requested = {path: Request(*fields) for path, fields in stored.items()}
+            self.requested = {path: CreationRequest(*fields) for path, fields in stored.items()}
         else:
-            self.requested = {kind.path: Request() for kind in RESOURCE_KINDS}
+            self.requested = {kind.path: CreationRequest() for kind in RESOURCE_KINDS}
 
     def begin(self) -> None:
         """Record that no resource has been requested yet."""
@@ -104,7 +104,7 @@ class Resources:
     def _save(self) -> None:
         write_atomically(self._file, json.dumps({"name": self.name, "asked": self.requested}))
 
-    def _record(self, kind: ResourceKind, request: Request) -> None:
+    def _record(self, kind: ResourceKind, request: CreationRequest) -> None:
         self.requested[kind.path] = request
         self._save()
 
@@ -128,17 +128,17 @@ class Resources:
                 return self.client.create(kind.path, kind.entry, name=self.name, **settings)
             finally:
                 # The lag counts from here, because a slow request may have arrived only now.
-                self._record(kind, Request(None, time.time()))
+                self._record(kind, CreationRequest(None, time.time()))
 
         def probe() -> tuple[str | int | None, str]:
-            self._record(kind, Request(None, time.time()))
+            self._record(kind, CreationRequest(None, time.time()))
             try:
                 resource = send()
             except ApiError as error:
                 if not error.is_client_error:
                     raise
                 # The cleanup looks for a rejected resource once, and does not wait for it.
-                self._record(kind, Request())
+                self._record(kind, CreationRequest())
                 if _is_caused_by_lag(error, kind):
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
@@ -146,12 +146,12 @@ class Resources:
 
         description = f"DigitalOcean to recognize the new resources that the {kind.title} uses"
         resource_id = wait_until(description, probe, Deadline.after(API_RETRY_S), interval_s=POLL_S)
-        self._record(kind, Request(resource_id, time.time()))
+        self._record(kind, CreationRequest(resource_id, time.time()))
         return resource_id
 
     def is_droplet_deleted(self) -> bool:
         """Report whether the API no longer knows a droplet that it must know by now."""
-        request = self.requested.get(DROPLET.path, Request())
+        request = self.requested.get(DROPLET.path, CreationRequest())
         if request.resource_id is None or not request.is_past_lag():
             return False
         return self.client.find(f"{DROPLET.path}/{request.resource_id}", DROPLET.entry) is None
@@ -186,7 +186,7 @@ def iter_resources(client: Client, kind: ResourceKind) -> Iterator[JSON]:
 class _Deletion:
     """The deletion of a node's resources of one kind. Lists lag, so they only supply IDs and confirm no deletion."""
 
-    def __init__(self, client: Client, name: str, kind: ResourceKind, request: Request) -> None:
+    def __init__(self, client: Client, name: str, kind: ResourceKind, request: CreationRequest) -> None:
         self._client = client
         self._name = name
         self._kind = kind

@@ -232,7 +232,7 @@ class LocalProvider(folders.FolderProvider):
                     else:
                         _remove(folder)
 
-    def _boot(self, folder: Path, disk: NodeImage, files: Mapping[str, Path], watch: disks.Watch) -> Node:
+    def _boot(self, folder: Path, disk: NodeImage, files: Mapping[str, Path], watch: disks.DiskWatch) -> Node:
         engine = self.engine()
         options = self._options
         host_key = KeyPair.make()

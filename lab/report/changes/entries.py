@@ -36,14 +36,14 @@ _BY_TOPIC_ALONE = (Effect.WARNED, Effect.DROPPED, Effect.KEPT)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Entry:
+class ChangeEntry:
     """Changes with the same effect, topic and direction.
 
     ``consequences`` are other changes of the same pods. ``restatements`` say the same in other words.
     """
 
     changes: Sequence[Change]
-    consequences: Sequence[Entry] = ()
+    consequences: Sequence[ChangeEntry] = ()
     restatements: Sequence[Change] = ()
 
     @property
@@ -77,7 +77,7 @@ class Entry:
         return [*self.changes, *self.restatements, *below]
 
 
-def list_entries(quantities: Iterable[Quantity], *, has_versions: bool = False) -> list[Entry]:
+def list_entries(quantities: Iterable[Quantity], *, has_versions: bool = False) -> list[ChangeEntry]:
     """Return the entries in the order of their headings. ``has_versions`` says that several pairs are compared."""
     changes: list[Change] = []
     for quantity in quantities:
@@ -87,7 +87,7 @@ def list_entries(quantities: Iterable[Quantity], *, has_versions: bool = False) 
     return group_changes(changes)
 
 
-def group_changes(changes: Iterable[Change]) -> list[Entry]:
+def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
     """Return the entries of some changes, in the order of their headings."""
     leaders: list[Change] = []
     consequences: dict[Hashable, list[Change]] = {}
@@ -103,8 +103,8 @@ def group_changes(changes: Iterable[Change]) -> list[Entry]:
                 below.setdefault(_identify(leader), []).append(change)
     entries = []
     for key, group in _group(leaders).items():
-        following = [Entry(changes=same) for same in _group(consequences.get(key, ())).values()]
-        entries.append(Entry(changes=group, consequences=following, restatements=restatements.get(key, ())))
+        following = [ChangeEntry(changes=same) for same in _group(consequences.get(key, ())).values()]
+        entries.append(ChangeEntry(changes=group, consequences=following, restatements=restatements.get(key, ())))
     return sorted(entries, key=_rank)
 
 
@@ -175,6 +175,6 @@ def _read_number(points: Sequence[Point], is_answer: bool) -> float | None:
     return median(numbers) if numbers else None
 
 
-def _rank(entry: Entry) -> tuple[object, ...]:
+def _rank(entry: ChangeEntry) -> tuple[object, ...]:
     """Under a heading, what is worse and what is certain come first, and then what most pods have."""
     return entry.effect, not entry.is_worse, entry.is_timed, -len(entry.members)

@@ -12,7 +12,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import escape_block_start, escape_literal
 from lab.core.texts import printable
 from lab.report.changes.effects import Change, Effect
-from lab.report.changes.entries import Entry
+from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.wording import choose_example, describe_sent, format_whole, join_names, write_title
 from lab.report.quantities import Quantity
 from lab.report.subjects import NODE
@@ -80,7 +80,7 @@ class Layout:
     all_details: str = "--verbose lists them."
 
 
-def summarize(entries: Iterable[Entry]) -> str:
+def summarize(entries: Iterable[ChangeEntry]) -> str:
     """Count the pods under the first headings, as in ``2 pods are newly rejected, and 1 gets another class``."""
     members = [((entry.effect, owner.noun), owner) for entry in entries for owner, _ in entry.members]
     members = [(key, owner) for key, owner in members if key[0] in _VERBS]
@@ -99,7 +99,7 @@ def summarize(entries: Iterable[Entry]) -> str:
     return ", and ".join(filter(None, [", ".join(clauses[:-1]), *clauses[-1:]]))
 
 
-def lay_out(entries: Sequence[Entry], layout: Layout, remarks: Sequence[str] = ()) -> list[Line]:
+def lay_out(entries: Sequence[ChangeEntry], layout: Layout, remarks: Sequence[str] = ()) -> list[Line]:
     """Return the entries under their headings, and a closing paragraph that ends with the ``remarks``."""
     reports = [entry for entry in entries if layout.is_brief and entry.effect is Effect.REPORT]
     listed = entries[: len(entries) - len(reports)]
@@ -116,7 +116,7 @@ def lay_out(entries: Sequence[Entry], layout: Layout, remarks: Sequence[str] = (
     return [line._replace(text=printable(line.text)) for line in lines]
 
 
-def _lay_out_briefly(entries: Sequence[Entry], layout: Layout) -> Iterator[Line]:
+def _lay_out_briefly(entries: Sequence[ChangeEntry], layout: Layout) -> Iterator[Line]:
     most = _MOST_ENTRIES.get(entries[0].effect, len(entries))
     shown = entries if layout.names_all or len(entries) <= most + 2 else entries[:most]
     for entry in shown:
@@ -128,7 +128,7 @@ def _lay_out_briefly(entries: Sequence[Entry], layout: Layout) -> Iterator[Line]
         yield Line(f"Also {topics}, in {first.cite()}{more}", 1)
 
 
-def _write_brief_entry(entry: Entry, layout: Layout) -> Iterator[Line]:
+def _write_brief_entry(entry: ChangeEntry, layout: Layout) -> Iterator[Line]:
     example = choose_example(entry)
     title = _write_marked_title(entry, example, layout)
     where = _locate(entry, example, layout)
@@ -148,7 +148,7 @@ def _write_brief_entry(entry: Entry, layout: Layout) -> Iterator[Line]:
         yield Line(f"Evidence: {evidence}", 2)
 
 
-def _write_marked_title(entry: Entry, example: Change, layout: Layout) -> str:
+def _write_marked_title(entry: ChangeEntry, example: Change, layout: Layout) -> str:
     title = write_title(entry, example)
     if entry.effect is Effect.DEFAULT and set(example.a) == {ABSENT}:
         title = f"New default: {example.topic} is {example.b[0]}"
@@ -163,7 +163,7 @@ def _write_marked_title(entry: Entry, example: Change, layout: Layout) -> str:
     return " ".join(filter(None, [title, *remarks, TIMED if entry.is_timed else ""]))
 
 
-def _count_members(entry: Entry, example: Change) -> str:
+def _count_members(entry: ChangeEntry, example: Change) -> str:
     owners = {owner for owner, _ in entry.members}
     return example.owner.name if len(owners) == 1 else count(len(owners), example.owner.noun)
 
@@ -174,7 +174,7 @@ def _cite(change: Change) -> str:
     return f"{place} on {change.version}" if change.version else place
 
 
-def _locate(entry: Entry, example: Change, layout: Layout) -> str:
+def _locate(entry: ChangeEntry, example: Change, layout: Layout) -> str:
     """Name the example, with its steps and containers, and count or name the other pods."""
     own = [change for change in entry.changes if change.member == example.member]
     parts = [_cite(example)]
@@ -205,14 +205,14 @@ def _describe_example(example: Change) -> Iterator[str]:
         yield f"Sent: {sent}"
 
 
-def _count_other_reasons(entry: Entry, example: Change) -> Iterator[str]:
+def _count_other_reasons(entry: ChangeEntry, example: Change) -> Iterator[str]:
     """An object can have several invalid values in one list. Its entry quotes only the first of them."""
     reasons = {(change.member, change.words) for change in entry.changes}
     if entry.effect is Effect.REJECTED and example.words and len(reasons) > len(entry.members):
         yield f"{len(reasons)} such reasons in all; --verbose lists them."
 
 
-def _describe_consequences(entry: Entry, example: Change) -> Iterator[str]:
+def _describe_consequences(entry: ChangeEntry, example: Change) -> Iterator[str]:
     """Yield a sentence for each set of pods that have the same further changes."""
     shown = entry.consequences[:MAX_CONSEQUENCES]
     by_members = group_pairs((frozenset(below.members), below) for below in shown)
@@ -228,7 +228,7 @@ def _describe_consequences(entry: Entry, example: Change) -> Iterator[str]:
         yield f"Also changed: {join_names([below.first.topic for below in rest], MAX_NAMES)}"
 
 
-def _fold_reports(entries: Sequence[Entry], layout: Layout) -> str:
+def _fold_reports(entries: Sequence[ChangeEntry], layout: Layout) -> str:
     """Name what timing cannot explain, and count the rest."""
     quantities = {id(change.quantity) for entry in entries for change in entry.changes}
     total = f"{count(len(quantities), 'difference')} in statuses and messages"
@@ -244,7 +244,7 @@ def _name_report(change: Change) -> str:
     return change.topic.removesuffix("]").rpartition("[")[0] if change.topic.endswith("]") else change.topic
 
 
-def _lay_out_fully(entries: Sequence[Entry], layout: Layout) -> Iterator[Line]:
+def _lay_out_fully(entries: Sequence[ChangeEntry], layout: Layout) -> Iterator[Line]:
     for entry in entries:
         yield Line(_write_marked_title(entry, choose_example(entry), layout), 1)
         for changes in group_pairs((change.member, change) for change in entry.list_all()).values():

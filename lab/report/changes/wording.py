@@ -11,7 +11,7 @@ from lab.answers.differences import OUTCOME
 from lab.answers.paths import ABSENT, MISSING, Member, follow, format_json, format_steps
 from lab.manifest.workloads import get_mapping
 from lab.report.changes.effects import Change, Effect
-from lab.report.changes.entries import Entry, read_numbers
+from lab.report.changes.entries import ChangeEntry, read_numbers
 from lab.report.quantities import format_points
 
 ARROW = "→"
@@ -28,7 +28,7 @@ def join_names(names: Sequence[str], most: int) -> str:
     return f"{', '.join(distinct[:most])} and {others} more" if others > 1 else ", ".join(distinct)
 
 
-def choose_example(entry: Entry) -> Change:
+def choose_example(entry: ChangeEntry) -> Change:
     """Return the largest change if both sides vary. Otherwise take the simplest pod among those with most values."""
     if _do_both_sides_vary(entry):
         return max(entry.changes, key=_measure_distance)
@@ -42,12 +42,12 @@ def _measure_distance(change: Change) -> float:
     return abs((new or 0) - (old or 0))
 
 
-def _do_both_sides_vary(entry: Entry) -> bool:
+def _do_both_sides_vary(entry: ChangeEntry) -> bool:
     numbers = [read_numbers(change) for change in entry.changes]
     return all(len(set(side)) > 1 and None not in side for side in zip(*numbers, strict=True))
 
 
-def write_title(entry: Entry, example: Change) -> str:
+def write_title(entry: ChangeEntry, example: Change) -> str:
     """Return what happens to all pods of an entry. A quotation is that of the example."""
     if entry.effect is Effect.CLASS:
         return " becomes ".join(_format_sides(example))
@@ -76,12 +76,12 @@ def _format_sides(change: Change) -> tuple[str, str]:
     return format_points(change.a, unit), format_points(change.b, unit)
 
 
-def _format_ranges(entry: Entry) -> tuple[str, str]:
+def _format_ranges(entry: ChangeEntry) -> tuple[str, str]:
     """Return the value of each side, or its lowest and highest one."""
     return _abbreviate(_format_range(entry, 0), _format_range(entry, 1))
 
 
-def _format_range(entry: Entry, side: int) -> str:
+def _format_range(entry: ChangeEntry, side: int) -> str:
     """Between several pods, the range is that of their medians."""
     if len({_format_sides(change)[side] for change in entry.changes}) == 1:
         return _format_sides(entry.first)[side]

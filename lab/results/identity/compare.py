@@ -48,7 +48,7 @@ from typing import Any
 from lab.core.model import Stamp
 from lab.results.identity import node_setup
 from lab.results.identity.node_setup import NodeSetup
-from lab.results.identity.revisions import Change
+from lab.results.identity.revisions import RevisionChange
 
 RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 """Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
@@ -72,7 +72,7 @@ class Identity:
     stamp: Stamp
     settings: Mapping[str, Any]
     setup: NodeSetup = field(default_factory=dict)
-    missed_changes: tuple[Change, ...] = ()
+    missed_changes: tuple[RevisionChange, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
     experiment_error: str = ""
@@ -80,7 +80,7 @@ class Identity:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Difference:
+class IdentityDifference:
     """The names of what differs between two attempts. They may share a table only if all are empty."""
 
     inputs: tuple[str, ...]
@@ -89,7 +89,7 @@ class Difference:
     release: tuple[str, ...]
 
 
-def compare(attempt: Identity, other: Identity) -> Difference:
+def compare(attempt: Identity, other: Identity) -> IdentityDifference:
     """Compare an attempt with another one or with a plan, which may know only some facts of its environment."""
     names = attempt.stamp.difference(other.stamp)
     changed_inputs = attempt.inputs.difference(other.inputs)
@@ -103,7 +103,7 @@ def compare(attempt: Identity, other: Identity) -> Difference:
     for name, value in attempt.settings.items():
         if name in other.settings and other.settings[name] != value:
             inputs.append(name)
-    return Difference(
+    return IdentityDifference(
         inputs=tuple(inputs),
         environment=tuple(facts),
         setup=node_setup.list_differing(attempt.setup, other.setup),

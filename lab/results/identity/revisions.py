@@ -27,7 +27,7 @@ REVISION = "revision"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class RevisionChange:
     """A change that ``revision`` introduced. ``before`` says what earlier revisions did."""
 
     revision: int
@@ -167,73 +167,73 @@ def _get_upgrade(step: JSON, component: str) -> str:
 
 
 CHANGES = (
-    Change(
+    RevisionChange(
         revision=2,
         name="delete",
         before="`delete` gave a pod one second instead of its grace period",
         affects=_deletes_gracefully,
     ),
-    Change(
+    RevisionChange(
         revision=2,
         name="after",
         before="a step did not include the kills and evictions during its `after`",
         affects=_waits_before_a_step,
     ),
-    Change(
+    RevisionChange(
         revision=3,
         name="gates",
         before="the scheduler and the controller manager were not given the feature gates",
         affects=_sets_a_gate_for_the_control_plane,
     ),
-    Change(
+    RevisionChange(
         revision=3,
         name="featureGates",
         before="the cell's feature gates replaced those in the kubelet's configuration",
         affects=_has_gates_from_two_sources,
     ),
-    Change(
+    RevisionChange(
         revision=4,
         name="resize",
         before="a step waited until its deadline for a resize that the kubelet had refused",
         affects=_resizes_memory_limit,
     ),
-    Change(
+    RevisionChange(
         revision=4,
         name="postStart",
         before="the lab kept waiting for a pod that was in its postStart hook",
         affects=_has_post_start_hook,
     ),
-    Change(
+    RevisionChange(
         revision=5,
         name="windows",
         before="the cpu stage allowed less other work, and did not wait for a quiet machine",
         affects=_ran_out_of_tries,
     ),
-    Change(
+    RevisionChange(
         revision=6,
         name="restarted",
         before="an eviction ended a wait for a restart",
         affects=_took_eviction_for_restart,
     ),
-    Change(
+    RevisionChange(
         revision=6,
         name="Running",
         before="a wait for the phase Running also waited until all containers were ready",
         affects=_waited_beyond_the_phase,
     ),
-    Change(
+    RevisionChange(
         revision=7,
         name="steal",
         before="the cpu stage did not repeat windows in which one pod had more CPU steal time than another",
         affects=_had_uneven_steal,
     ),
-    Change(
+    RevisionChange(
         revision=8,
         name="changes",
         before="the steps stage saw the status of a pod only at the end of each step",
         affects=_may_have_brief_states,
     ),
-    Change(
+    RevisionChange(
         revision=9,
         name="admission",
         before="the dry-run stage did not wait until a quota or a validating admission policy applied",
@@ -251,9 +251,9 @@ def find_revision(attempt: Attempt) -> int:
 
 
 @cache
-def _describe_unknown(revision: int) -> Change:
+def _describe_unknown(revision: int) -> RevisionChange:
     """Return a change that stands for those of a newer release. This one cannot tell which attempts they affect."""
-    return Change(
+    return RevisionChange(
         revision=revision,
         name="unknown",
         before=f"stages behave as in revision {revision}, which is newer than this lab, so consider updating it",
@@ -261,7 +261,7 @@ def _describe_unknown(revision: int) -> Change:
     )
 
 
-def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Change, ...]:
+def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[RevisionChange, ...]:
     """Return the changes because of which this release would measure an attempt differently."""
     revision = find_revision(attempt)
     if revision > CURRENT:
@@ -270,7 +270,7 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Chang
     return tuple(change for change in later if change.affects(attempt, experiment))
 
 
-def mark_changes(stamp: Stamp, missed_changes: Sequence[Change]) -> Stamp:
+def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
     """Return a stamp that differs from those of the releases that have these changes."""
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

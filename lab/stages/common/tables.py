@@ -34,7 +34,7 @@ class Measurement:
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class TableSubject:
     """The declared value that an entry shows. ``pod`` is empty for the node. ``template`` formats a number of it."""
 
     pod: str
@@ -56,7 +56,7 @@ class Entry:
     tone: Tone = ""
     is_default: bool = False
     measurement: Measurement | None = None
-    subject: Subject | None = None
+    subject: TableSubject | None = None
     published: tuple[float | str, ...] = ()
     is_time: bool = False
 
@@ -67,7 +67,7 @@ class Entry:
         measurement: Measurement | None,
         column: str,
         tone: Tone = "",
-        subject: Subject | None = None,
+        subject: TableSubject | None = None,
     ) -> Entry:
         """Return the entry of a measurement, which is None if it is missing."""
         if measurement is None:

@@ -11,7 +11,17 @@ from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
-from lab.stages.common.tables import Columns, Entry, Labels, Measurement, Subject, Table, Tone, format_range, label_pods
+from lab.stages.common.tables import (
+    Columns,
+    Entry,
+    Labels,
+    Measurement,
+    Table,
+    TableSubject,
+    Tone,
+    format_range,
+    label_pods,
+)
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 from lab.stages.cpu.window import WindowUsage
@@ -56,12 +66,12 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
     return Table(("Pod",), entries, caption="The received CPU is the median of a version's repetitions")
 
 
-def _name_cores(pod: str) -> Subject:
-    return Subject(pod, "CPU received", "{:.3f}")
+def _name_cores(pod: str) -> TableSubject:
+    return TableSubject(pod, "CPU received", "{:.3f}")
 
 
-def _name_ratio(pod: str) -> Subject:
-    return Subject(pod, "CPU against the first pod", "{:.1%}")
+def _name_ratio(pod: str) -> TableSubject:
+    return TableSubject(pod, "CPU against the first pod", "{:.1%}")
 
 
 def _measure_share(value: float, template: str, unit: str = "") -> Measurement:

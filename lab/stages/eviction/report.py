@@ -10,7 +10,16 @@ from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Measurement, Subject, Table, format_known, format_range
+from lab.stages.common.tables import (
+    UNKNOWN,
+    Entry,
+    Labels,
+    Measurement,
+    Table,
+    TableSubject,
+    format_known,
+    format_range,
+)
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
@@ -53,7 +62,7 @@ def _compare_with_requests(evictions: Evictions, pods: Sequence[RankedPod], labe
         row = (labels.get(name, name),)
         entries += _describe_pod(row, name, by_name.get(short))
         positions = _format_positions(evictions, short)
-        entries.append(Entry(row, positions, "Evicted as number", subject=Subject(name, "evicted as number")))
+        entries.append(Entry(row, positions, "Evicted as number", subject=TableSubject(name, "evicted as number")))
     return Table(("Pod",), entries, caption="Usage is the working set before the memory pressure")
 
 
@@ -70,7 +79,7 @@ def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Ent
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
         Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
         Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
-        Entry.from_measurement(row, usage, "Memory usage", subject=Subject(name, "working set")),
+        Entry.from_measurement(row, usage, "Memory usage", subject=TableSubject(name, "working set")),
         Entry.from_measurement(row, distance, "Usage against request"),
     ]
 
@@ -107,7 +116,7 @@ def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Tab
     texts["Repetitions"] = str(len(evictions.repetitions))
     entries = [Entry((name,), text) for name, text in texts.items()]
     kills = format_known(evictions.oom_kills)
-    entries.append(Entry(("Kernel OOM kills",), kills, subject=Subject("", "kills by the kernel")))
+    entries.append(Entry(("Kernel OOM kills",), kills, subject=TableSubject("", "kills by the kernel")))
     return Table(("Result",), entries, "details")
 
 
@@ -120,9 +129,9 @@ def _list_times(repetitions: Sequence[Repetition]) -> Table:
     reclaim = format_range([entry.first_reclaim_s for entry in repetitions])
     end = format_range([eviction.after_s for eviction in last])
     available = format_range([eviction.available_mib for eviction in first], "{:.0f}")
-    reclaim_subject = Subject("", "first reclaim after", "{:.1f}")
-    end_subject = Subject(last[0].pod, "evicted after", "{:.1f}") if last else None
-    available_subject = Subject(first[0].pod, "available when evicted") if first else None
+    reclaim_subject = TableSubject("", "first reclaim after", "{:.1f}")
+    end_subject = TableSubject(last[0].pod, "evicted after", "{:.1f}") if last else None
+    available_subject = TableSubject(first[0].pod, "available when evicted") if first else None
     entries = [
         Entry(("first reclaim (s after the hog started)",), reclaim, subject=reclaim_subject, is_time=True),
         Entry(("first eviction (s)",), format_range([eviction.after_s for eviction in first]), is_time=True),

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import RENDERERS, WORDS
 from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 from lab.tools.reader.walk import STDIN
@@ -17,7 +17,7 @@ _FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)
 _DOWNLOADS = {Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY}
 
 
-def write_last_line(verdict: Verdict) -> str:
+def write_last_line(verdict: CheckVerdict) -> str:
     """Return a line such as ``Passed: 29 of 432 objects compared; 403 lack their CRD; no pod was judged.``."""
     failures = verdict.list_failures()
     if verdict.unanswered:
@@ -28,7 +28,7 @@ def write_last_line(verdict: Verdict) -> str:
     return " ".join(filter(None, [sentence, advise(verdict, "lab check"), name_renderers(verdict, "lab check")]))
 
 
-def _list_grounds(verdict: Verdict) -> Iterator[str]:
+def _list_grounds(verdict: CheckVerdict) -> Iterator[str]:
     coverage = verdict.measure_coverage()
     activity = "compared" if len(verdict.versions) > 1 else "judged"
     yield f"{coverage.compared} of {count(coverage.total, 'object')} {activity}"
@@ -58,7 +58,7 @@ def count_nouns(parts: Iterable[Unjudged]) -> str:
     return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
 
 
-def advise(verdict: Verdict, program: str) -> str:
+def advise(verdict: CheckVerdict, program: str) -> str:
     """Return the remedy for the gravest reason to fail, or nothing if there is none."""
     gaps = verdict.group_gaps()
     failing = set(filter(verdict.is_failure, gaps))
@@ -78,7 +78,7 @@ def advise(verdict: Verdict, program: str) -> str:
     return "Correct the parts above, or add --allow-unjudged to pass without them."
 
 
-def name_renderers(verdict: Verdict, program: str) -> str:
+def name_renderers(verdict: CheckVerdict, program: str) -> str:
     """Return a sentence with the pipe that renders what Flux or Argo CD deploys, unless the input is a pipe."""
     deployed = [part for part in verdict.unjudged if part.gap in (Gap.RELEASE, Gap.GIT_SOURCE)]
     groups = {part.group for part in deployed if part.file != STDIN}

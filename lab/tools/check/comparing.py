@@ -11,16 +11,16 @@ from lab.answers.differences import ACCEPTED, REJECTED, RESPONSE, Difference, Di
 from lab.answers.noise import remove_object_noise
 from lab.answers.paths import PathDifference, format_steps
 from lab.core.model import JSON, Cell
-from lab.kubernetes.replies import Cause
+from lab.kubernetes.replies import RejectionCause
 from lab.report.changes.effects import Change, Effect, parse_path, split_quantity
-from lab.report.changes.entries import Entry, group_changes
+from lab.report.changes.entries import ChangeEntry, group_changes
 from lab.report.quantities import Quantity
-from lab.tools.check.answers import Answer
-from lab.tools.check.results import Result, list_new_causes
+from lab.tools.check.results import PartResult, list_new_causes
+from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.subjects import build_subject
 
 STAGE = "objects"
-_NOTHING = Answer()
+_NOTHING = ServerAnswer()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,19 +29,19 @@ class Comparison:
 
     before: Cell | None
     now: Cell
-    entries: Sequence[Entry]
-    standing: Sequence[Entry] = ()
+    entries: Sequence[ChangeEntry]
+    standing: Sequence[ChangeEntry] = ()
     """The rejections and warnings that are not new."""
 
 
-def compare_versions(results: Sequence[Result], cells: Sequence[Cell]) -> list[Comparison]:
+def compare_versions(results: Sequence[PartResult], cells: Sequence[Cell]) -> list[Comparison]:
     """Compare each version with the next. A single one gets its rejections and warnings."""
     judged = [result for result in results if result.gap is None]
     pairs: list[tuple[Cell | None, Cell]] = list(pairwise(cells)) or [(None, cells[0])]
     return [_compare_pair(judged, before, now) for before, now in pairs]
 
 
-def _compare_pair(results: Sequence[Result], before: Cell | None, now: Cell) -> Comparison:
+def _compare_pair(results: Sequence[PartResult], before: Cell | None, now: Cell) -> Comparison:
     changes: list[Change] = []
     standing: list[Change] = []
     for result in results:
@@ -54,7 +54,7 @@ def _compare_pair(results: Sequence[Result], before: Cell | None, now: Cell) -> 
     return Comparison(before=before, now=now, entries=group_changes(changes), standing=group_changes(standing))
 
 
-def _list_changes(result: Result, old: Answer, new: Answer) -> Iterator[Change]:
+def _list_changes(result: PartResult, old: ServerAnswer, new: ServerAnswer) -> Iterator[Change]:
     added = list_new_causes(old, new)
     yield from _describe_causes(result, old, new, added, Direction.WORSE)
     if not new.causes:
@@ -72,7 +72,7 @@ def _list_changes(result: Result, old: Answer, new: Answer) -> Iterator[Change]:
     yield from _compare_stored(result, warnings, objects)
 
 
-def _list_standing(result: Result, old: Answer, new: Answer) -> Iterator[Change]:
+def _list_standing(result: PartResult, old: ServerAnswer, new: ServerAnswer) -> Iterator[Change]:
     added = list_new_causes(old, new)
     yield from _describe_causes(
         result, old, new, [cause for cause in new.causes if cause not in added], Direction.WORSE
@@ -81,7 +81,7 @@ def _list_standing(result: Result, old: Answer, new: Answer) -> Iterator[Change]
     yield from _compare_stored(result, [(), warnings], [{}, {}])
 
 
-def _compare_stored(result: Result, warnings: Sequence[Sequence[str]], objects: Sequence[JSON]) -> Iterator[Change]:
+def _compare_stored(result: PartResult, warnings: Sequence[Sequence[str]], objects: Sequence[JSON]) -> Iterator[Change]:
     """Compare two whole answers, as `lab diff` does."""
     if list(warnings[0]) == list(warnings[1]) and objects[0] == objects[1]:
         return
@@ -89,13 +89,13 @@ def _compare_stored(result: Result, warnings: Sequence[Sequence[str]], objects: 
     sides = []
     for own_warnings, obj in zip(warnings, objects, strict=True):
         content = {"rejection": None, "warnings": sorted(own_warnings), "object": obj}
-        sides.append(documents.Answers({request: documents.Answer(content, "")}, (), {}))
+        sides.append(documents.Answers({request: documents.ClusterAnswer(content, "")}, (), {}))
     for difference in compare_answers(sides[0], sides[1]):
         yield from split_quantity(Quantity.from_answer(difference, STAGE, build_subject(result.part)), "")
 
 
 def _describe_causes(
-    result: Result, old: Answer, new: Answer, causes: Iterable[Cause], direction: Direction
+    result: PartResult, old: ServerAnswer, new: ServerAnswer, causes: Iterable[RejectionCause], direction: Direction
 ) -> Iterator[Change]:
     """Yield a change for each cause. Those of the same type about the same field share a topic."""
     for cause in causes:
@@ -123,5 +123,5 @@ def _describe_causes(
         )
 
 
-def _format_response(answer: Answer) -> str:
+def _format_response(answer: ServerAnswer) -> str:
     return f"{REJECTED}: {'; '.join(cause.text for cause in answer.causes)}" if answer.causes else ACCEPTED

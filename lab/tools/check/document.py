@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from lab.core.model import JSON, Cell
 from lab.report.changes.effects import Change
-from lab.report.changes.entries import Entry
+from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.wording import choose_example, write_title
 from lab.report.quantities import format_points
 from lab.report.subjects import Subject
-from lab.tools.check.answers import Answer
-from lab.tools.check.results import Result
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.results import PartResult
+from lab.tools.check.server_answers import ServerAnswer
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
 from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.reader.parts import ObjectPart
@@ -23,7 +23,7 @@ _RELEASED_GAPS = {
 """Scripts know these under the more general name."""
 
 
-def build_document(verdict: Verdict) -> JSON:
+def build_document(verdict: CheckVerdict) -> JSON:
     """Return the document."""
     entries = []
     for comparison in verdict.comparisons:
@@ -50,7 +50,7 @@ def describe_subject(subject: Subject) -> JSON:
     return {"name": subject.name, "file": subject.file or None, "line": subject.line}
 
 
-def describe_entry(entry: Entry, before: Cell | None, now: Cell) -> JSON:
+def describe_entry(entry: ChangeEntry, before: Cell | None, now: Cell) -> JSON:
     """Return an entry of the list of changes."""
     return {
         "from": before.label if before else None,
@@ -80,7 +80,7 @@ def _describe_part(part: ObjectPart) -> JSON:
     return {"name": part.title, **place, "values": part.unit.values or None, "overlay": part.unit.overlay}
 
 
-def _describe_gap(part: Unjudged, verdict: Verdict) -> JSON:
+def _describe_gap(part: Unjudged, verdict: CheckVerdict) -> JSON:
     return {
         "name": part.title or part.noun,
         "file": part.file,
@@ -94,17 +94,17 @@ def _describe_gap(part: Unjudged, verdict: Verdict) -> JSON:
     }
 
 
-def _describe_one_sided(result: Result) -> JSON:
+def _describe_one_sided(result: PartResult) -> JSON:
     labels = ", ".join(cell.label for cell in result.answers)
     return _describe_part(result.part) | {"reason": f"it is rendered only for {labels}"}
 
 
-def _describe_answers(result: Result) -> JSON:
+def _describe_answers(result: PartResult) -> JSON:
     answers = {cell.label: _describe_answer(answer) for cell, answer in result.answers.items()}
     return _describe_part(result.part) | {"answers": answers}
 
 
-def _describe_answer(answer: Answer) -> JSON:
+def _describe_answer(answer: ServerAnswer) -> JSON:
     return {
         "accepted": not answer.causes,
         "reasons": [cause.text for cause in answer.causes],

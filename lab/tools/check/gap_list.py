@@ -10,7 +10,7 @@ from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.tools.check.closing import count_nouns
 from lab.tools.check.subjects import qualify
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
 from lab.tools.common.gaps import Gap, Unjudged
 
@@ -18,7 +18,7 @@ MAX_NAMED = 3
 MAX_LISTED = 10
 
 
-def list_gaps(verdict: Verdict, program: str, gate: str, *, is_terse: bool = False) -> Iterator[Line]:
+def list_gaps(verdict: CheckVerdict, program: str, gate: str, *, is_terse: bool = False) -> Iterator[Line]:
     """Yield every part that fails the ``gate``, with its cause. Count the others, unless they are few."""
     groups = verdict.group_gaps()
     failing = {gap: members for gap, members in groups.items() if verdict.is_failure(gap)}

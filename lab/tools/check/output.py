@@ -10,19 +10,19 @@ from itertools import pairwise
 from lab.core.formatting import count, group_pairs
 from lab.core.texts import printable
 from lab.report.changes.effects import Effect
-from lab.report.changes.entries import Entry
+from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.layout import Layout, Line, lay_out, summarize
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.terminal.outline import measure_height, show_lines
-from lab.tools.check.answers import NOT_SERVED
 from lab.tools.check.closing import write_last_line
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.definitions import list_definitions
 from lab.tools.check.gap_list import MAX_NAMED, list_gaps
-from lab.tools.check.results import Result, list_new_causes
+from lab.tools.check.results import PartResult, list_new_causes
+from lab.tools.check.server_answers import NOT_SERVED
 from lab.tools.check.subjects import build_subject
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.common.exclusions import Exclusions
 
 MAX_STANDING = 6
@@ -38,7 +38,7 @@ _ALONE = {Effect.REJECTED: "Rejected", Effect.WARNED: "Warnings"}
 _ON_BOTH = {Effect.REJECTED: "Rejected by both versions", Effect.WARNED: "Warnings of both versions"}
 
 
-def show_verdict(verdict: Verdict, exclusions: Exclusions) -> None:
+def show_verdict(verdict: CheckVerdict, exclusions: Exclusions) -> None:
     """Print the answer of `lab check`. If that would be long, it has fewer examples of what does not fail."""
     lines = list(_lay_out_answer(verdict, exclusions, is_terse=False))
     if measure_height(lines) > MAX_LINES:
@@ -47,7 +47,7 @@ def show_verdict(verdict: Verdict, exclusions: Exclusions) -> None:
     console.show_line(f"\n{printable(write_last_line(verdict))}", "bold red" if verdict.exit_code else "bold green")
 
 
-def _lay_out_answer(verdict: Verdict, exclusions: Exclusions, *, is_terse: bool) -> Iterator[Line]:
+def _lay_out_answer(verdict: CheckVerdict, exclusions: Exclusions, *, is_terse: bool) -> Iterator[Line]:
     for comparison in verdict.comparisons:
         yield Line(write_heading(comparison, verdict), is_heading=True)
         yield from lay_out_changes(comparison, is_terse=is_terse)
@@ -64,13 +64,13 @@ def lay_out_limits(gaps: Iterable[Line], remarks: Iterable[str]) -> Iterator[Lin
         yield Line(printable(text))
 
 
-def _count_classes(verdict: Verdict) -> str:
+def _count_classes(verdict: CheckVerdict) -> str:
     answers = [result.answers.get(verdict.versions[-1]) for result in verdict.results if result.gap is None]
     classes = Counter(answer.qos for answer in answers if answer and answer.qos)
     return ", ".join(f"{number} {qos}" for qos, number in classes.most_common())
 
 
-def write_heading(comparison: Comparison, verdict: Verdict) -> str:
+def write_heading(comparison: Comparison, verdict: CheckVerdict) -> str:
     """Return the sentence that sums up a comparison."""
     cells = {cell for cell in (comparison.before, comparison.now) if cell}
     judged = [result for result in verdict.results if result.gap is None and result.is_object]
@@ -95,7 +95,7 @@ def write_heading(comparison: Comparison, verdict: Verdict) -> str:
     return f"From {comparison.before.label} to {comparison.now.label}, {result}."
 
 
-def _count_members(entries: Iterable[Entry], effect: Effect) -> int:
+def _count_members(entries: Iterable[ChangeEntry], effect: Effect) -> int:
     return len({member for entry in entries if entry.effect is effect for member in entry.members})
 
 
@@ -116,7 +116,7 @@ def lay_out_changes(comparison: Comparison, *, names_all: bool = False, is_terse
     return lines
 
 
-def _list_standing(entries: Sequence[Entry], most: int) -> Iterator[Line]:
+def _list_standing(entries: Sequence[ChangeEntry], most: int) -> Iterator[Line]:
     """Yield the most frequent reasons, and every warning that names a release, because it may announce a removal."""
     dated = [entry for entry in entries if entry.effect is Effect.WARNED and _RELEASE.search(entry.first.words)]
     others = sorted((entry for entry in entries if entry not in dated), key=lambda entry: -len(entry.members))
@@ -131,7 +131,7 @@ def _list_standing(entries: Sequence[Entry], most: int) -> Iterator[Line]:
         yield Line(f"{count(len(further), 'further reason')}, in {objects}; --verbose lists them", 1)
 
 
-def list_remarks(verdict: Verdict, exclusions: Exclusions) -> Iterator[str]:
+def list_remarks(verdict: CheckVerdict, exclusions: Exclusions) -> Iterator[str]:
     """Yield sentences about what the answer means, and what it has not seen."""
     judged = [result for result in verdict.judged if result.is_object]
     pairs = [pair for result in judged for pair in pairwise(result.answers.values())]
@@ -152,6 +152,6 @@ def list_remarks(verdict: Verdict, exclusions: Exclusions) -> Iterator[str]:
         yield f"Excluded: {count(len(exclusions.paths), 'path')}."
 
 
-def _cite(members: Sequence[Result]) -> str:
+def _cite(members: Sequence[PartResult]) -> str:
     names = [build_subject(result.part).cite() for result in members]
     return join_names(names, len(names) if console.is_verbose() else MAX_NAMED)

@@ -9,12 +9,12 @@ from http import HTTPStatus
 from itertools import chain, pairwise
 
 from lab.core.model import Cell
-from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
+from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
 from lab.manifest.workloads import get_mapping
 from lab.tools.check import gitops, rendering
-from lab.tools.check.answers import Answer, Outcome
 from lab.tools.check.pairing import pair_parts
 from lab.tools.check.planning import Questions
+from lab.tools.check.server_answers import RequestOutcome, ServerAnswer
 from lab.tools.check.subjects import build_subject
 from lab.tools.common.fragments import is_patch_file
 from lab.tools.common.gaps import Gap, Unjudged
@@ -26,16 +26,16 @@ class Exchange:
     """What one version was asked, and its answers by the keys of the parts."""
 
     questions: Questions
-    answers: Mapping[str, Answer]
+    answers: Mapping[str, ServerAnswer]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Result:
+class PartResult:
     """A part with the answer of each version that has it, oldest first, or with the ``gap`` that kept it from one."""
 
     part: ObjectPart
     """As the last of those versions has it."""
-    answers: Mapping[Cell, Answer] = field(default_factory=dict)
+    answers: Mapping[Cell, ServerAnswer] = field(default_factory=dict)
     gap: Gap | None = None
     is_rendered_differently: bool = False
     """If so, the differences between the stored objects are the chart's."""
@@ -46,7 +46,7 @@ class Result:
         return not isinstance(self.part, PodPart)
 
 
-def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
+def list_results(exchanges: Mapping[Cell, Exchange]) -> list[PartResult]:
     """Return the results in the order of the input. The versions must be in their order."""
     questions = {cell: exchange.questions.parts for cell, exchange in exchanges.items()}
     judged = [(parts, _judge(parts, exchanges)) for parts in pair_parts(questions)]
@@ -56,7 +56,7 @@ def list_results(exchanges: Mapping[Cell, Exchange]) -> list[Result]:
     return [own for result in kept for own in _separate_from_owner(result, results)]
 
 
-def list_unjudged(results: Sequence[Result], exchanges: Mapping[Cell, Exchange]) -> list[Unjudged]:
+def list_unjudged(results: Sequence[PartResult], exchanges: Mapping[Cell, Exchange]) -> list[Unjudged]:
     """Return all that has no verdict: objects, files, kustomizations, charts, and what controllers deploy."""
     *_, last = (exchange.questions for exchange in exchanges.values())
     renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
@@ -69,7 +69,7 @@ def list_unjudged(results: Sequence[Result], exchanges: Mapping[Cell, Exchange])
     ]
 
 
-def list_new_causes(old: Answer | None, new: Answer) -> list[Cause]:
+def list_new_causes(old: ServerAnswer | None, new: ServerAnswer) -> list[RejectionCause]:
     """Return the causes that the earlier version does not have. Another wording about the same field is no new cause.
 
     So a placeholder such as ``${VERSION}`` in a label, which both versions reject, hides no new rejection of a port.
@@ -85,7 +85,7 @@ def list_new_causes(old: Answer | None, new: Answer) -> list[Cause]:
     return added
 
 
-def _has_same_subject(old: Cause, new: Cause) -> bool:
+def _has_same_subject(old: RejectionCause, new: RejectionCause) -> bool:
     """Return whether two causes are about one field. Its path may gain or lose an index, but not change one."""
     if not old.field or UNKNOWN_FIELD in (old.type, new.type):
         return (old.field, old.type) == (new.field, new.type)
@@ -94,31 +94,31 @@ def _has_same_subject(old: Cause, new: Cause) -> bool:
     return re.fullmatch(pattern, longer) is not None
 
 
-def _judge(parts: Mapping[Cell, ObjectPart], exchanges: Mapping[Cell, Exchange]) -> Result:
+def _judge(parts: Mapping[Cell, ObjectPart], exchanges: Mapping[Cell, Exchange]) -> PartResult:
     *_, part = parts.values()
     answers = {cell: exchanges[cell].answers[own.key] for cell, own in parts.items() if own.gap is None}
     if part.gap:
-        return Result(part=part, gap=part.gap)
+        return PartResult(part=part, gap=part.gap)
     is_different = any(own.value is not part.value and own.value != part.value for own in parts.values())
     gap = _find_gap(part, answers, list(exchanges))
-    return Result(part=part, answers=answers, gap=gap, is_rendered_differently=is_different)
+    return PartResult(part=part, answers=answers, gap=gap, is_rendered_differently=is_different)
 
 
-def _find_gap(part: ObjectPart, answers: Mapping[Cell, Answer], cells: Sequence[Cell]) -> Gap | None:
+def _find_gap(part: ObjectPart, answers: Mapping[Cell, ServerAnswer], cells: Sequence[Cell]) -> Gap | None:
     """Return why the answers are no verdict, which a new rejection always is."""
     outcomes = {answer.outcome for answer in answers.values()}
-    is_validated = bool(outcomes & {Outcome.JUDGED, Outcome.AMBIGUOUS})
-    if Outcome.FAILED in outcomes:
+    is_validated = bool(outcomes & {RequestOutcome.JUDGED, RequestOutcome.AMBIGUOUS})
+    if RequestOutcome.FAILED in outcomes:
         return Gap.NO_VERDICT
-    if Outcome.DEFINITION_REFUSED in outcomes:
+    if RequestOutcome.DEFINITION_REFUSED in outcomes:
         return Gap.DEFINITION_REFUSED
     if is_validated and any(list_new_causes(old, new) for old, new in pairwise(answers.values())):
         return None
-    if Outcome.AMBIGUOUS in outcomes:
+    if RequestOutcome.AMBIGUOUS in outcomes:
         return Gap.DEFINITION_CONFLICT
     if not is_validated and not get_mapping(part.value, "metadata"):
         return Gap.TOOL_SETTINGS if all(answer.status is None for answer in answers.values()) else Gap.NOT_VALIDATED
-    if outcomes == {Outcome.UNDEFINED}:
+    if outcomes == {RequestOutcome.UNDEFINED}:
         return Gap.NO_DEFINITION
     is_patch = all(map(_is_incomplete, answers.values())) if is_validated else is_patch_file(part.item.file)
     if part.role is Role.MAYBE_PATCH and is_patch:
@@ -131,17 +131,17 @@ def _find_gap(part: ObjectPart, answers: Mapping[Cell, Answer], cells: Sequence[
     return None
 
 
-def _is_incomplete(answer: Answer) -> bool:
+def _is_incomplete(answer: ServerAnswer) -> bool:
     return any(cause.type == REQUIRED for cause in answer.causes)
 
 
-def _explain(result: Result, questions: Questions) -> str:
+def _explain(result: PartResult, questions: Questions) -> str:
     gap = result.gap
     if gap is Gap.DEFINITION_CONFLICT:
         places = [build_subject(entry.copies[0]).cite() for entry in questions.definitions.choose(result.part)]
         return " or ".join(places)
     if gap is Gap.NO_VERDICT:
-        cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is Outcome.FAILED)
+        cell, answer = next(entry for entry in result.answers.items() if entry[1].outcome is RequestOutcome.FAILED)
         return f"{cell.label}: {_join(answer.causes)}"
     if gap not in (Gap.NOT_VALIDATED, Gap.INCOMPLETE_BASE):
         return ""
@@ -150,11 +150,11 @@ def _explain(result: Result, questions: Questions) -> str:
     return f"{_join(last.causes)}; substitute its variables first" if has_variable else _join(last.causes)
 
 
-def _join(causes: Iterable[Cause]) -> str:
+def _join(causes: Iterable[RejectionCause]) -> str:
     return "; ".join(cause.text for cause in causes)
 
 
-def _is_repetition(parts: Mapping[Cell, ObjectPart], results: Mapping[str, Result]) -> bool:
+def _is_repetition(parts: Mapping[Cell, ObjectPart], results: Mapping[str, PartResult]) -> bool:
     """Return whether a part has the answers of its original, on every version."""
     originals = {part.original for part in parts.values()}
     *_, part = parts.values()
@@ -165,11 +165,11 @@ def _is_repetition(parts: Mapping[Cell, ObjectPart], results: Mapping[str, Resul
     return _summarize(results[part.key]) == _summarize(results[part.original])
 
 
-def _summarize(result: Result) -> dict[Cell, object]:
+def _summarize(result: PartResult) -> dict[Cell, object]:
     return {cell: (answer.causes, answer.warnings, answer.qos) for cell, answer in result.answers.items()}
 
 
-def _separate_from_owner(result: Result, results: Mapping[str, Result]) -> list[Result]:
+def _separate_from_owner(result: PartResult, results: Mapping[str, PartResult]) -> list[PartResult]:
     """Keep of a pod only what its workload does not say: whether admission refuses it, and its class.
 
     The controller of a custom resource creates the pod even if the input lacks its definition.
@@ -189,5 +189,5 @@ def _separate_from_owner(result: Result, results: Mapping[str, Result]) -> list[
     return [replace(result, answers=answers)]
 
 
-def _is_invalid(answer: Answer) -> bool:
+def _is_invalid(answer: ServerAnswer) -> bool:
     return any(cause.type != UNKNOWN_FIELD for cause in answer.causes)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.experiment.masking import Masker
-from lab.kubernetes.replies import REQUIRED, Cause
+from lab.kubernetes.replies import REQUIRED, RejectionCause
 from lab.manifest.workloads import Object, get_name
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
@@ -23,7 +23,7 @@ def mask_one(text: str, secret: Object) -> str:
     return Masker([{"kind": "Secret", "metadata": {"name": get_name(secret)}, "stringData": values}]).mask(text)
 
 
-def hide_cause(cause: Cause, secret: Object) -> Cause:
+def hide_cause(cause: RejectionCause, secret: Object) -> RejectionCause:
     """Return a cause that says where a Secret is invalid, and how, but quotes nothing of it."""
     if not cause.field:
         return replace(cause, text=mask_one(cause.text, secret))

@@ -7,14 +7,14 @@ from functools import partial
 
 from lab.core.model import Cell
 from lab.tools.check.servers import Servers
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.reader.file_parts import read_parts
 from lab.tools.reader.walk import InputReader, InputSelection
 
 
-def check(selection: InputSelection, cells: Sequence[Cell], servers: Servers, *, allows_unjudged: bool) -> Verdict:
+def check(selection: InputSelection, cells: Sequence[Cell], servers: Servers, *, allows_unjudged: bool) -> CheckVerdict:
     """Read the input, and have the API server of each version judge it. The newest kubectl builds kustomizations."""
     source = read_parts(InputReader(selection, partial(servers.find_kubectl, cells)))
-    verdict = Verdict.reach(cells, servers.ask(cells, source), allows_unjudged=allows_unjudged)
+    verdict = CheckVerdict.reach(cells, servers.ask(cells, source), allows_unjudged=allows_unjudged)
     verdict.require_objects(selection.listing.name, selection.namespace)
     return verdict

@@ -8,14 +8,14 @@ from http import HTTPStatus
 
 from lab.core.model import JSON, UsageError
 from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.replies import Cause, Reply
+from lab.kubernetes.replies import RejectionCause, Reply
 from lab.manifest.workloads import get_group
 from lab.tools.check import preparing, secrets
-from lab.tools.check.answers import NOT_SERVED, Answer, Outcome
 from lab.tools.check.definitions import Definition
 from lab.tools.check.discovery import Discovery, Resource
 from lab.tools.check.installing import Installation, send
 from lab.tools.check.planning import Submission
+from lab.tools.check.server_answers import NOT_SERVED, RequestOutcome, ServerAnswer
 from lab.tools.check.threads import map_in_threads
 from lab.tools.reader.parts import digest_object, is_secret
 
@@ -25,7 +25,7 @@ _CREATED_KINDS = ("CustomResourceDefinition", "PriorityClass", "RuntimeClass")
 _VALIDATED = (HTTPStatus.FORBIDDEN, HTTPStatus.UNPROCESSABLE_ENTITY)
 
 
-def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submission]) -> dict[str, Answer]:
+def submit(kubectl: Kubectl, discovery: Discovery, submissions: Sequence[Submission]) -> dict[str, ServerAnswer]:
     """Return the answer to each submission, by its key."""
     installation = Installation(kubectl, discovery)
     installation.add_scopes(submissions)
@@ -47,9 +47,9 @@ class _Server:
         self._discovery = discovery
         self._installation = installation
         self._established: set[Definition] = set()
-        self._namespace_causes: Mapping[str | None, tuple[Cause, ...]] = {}
+        self._namespace_causes: Mapping[str | None, tuple[RejectionCause, ...]] = {}
 
-    def judge_all(self, submissions: Sequence[Submission]) -> dict[str, Answer]:
+    def judge_all(self, submissions: Sequence[Submission]) -> dict[str, ServerAnswer]:
         """Judge a prerequisite before it is created, and a custom resource last, while its definition settles."""
         names = list({entry.namespace for entry in submissions if entry.namespace})
         self._namespace_causes = dict(zip(names, map_in_threads(self._judge_namespace_name, names), strict=True))
@@ -63,7 +63,7 @@ class _Server:
         self._established = set(filter(self._installation.is_established, created))
         return answers | self._judge_each(custom)
 
-    def _judge_namespace_name(self, name: str) -> tuple[Cause, ...]:
+    def _judge_namespace_name(self, name: str) -> tuple[RejectionCause, ...]:
         """Return what is wrong with the name of a namespace. Its objects go to one of the lab."""
         reply = send(self._kubectl, f"/api/v1/namespaces{DRY_RUN}", preparing.build_object("v1", "Namespace", name))
         causes = [cause for cause in reply.causes if cause.field == "metadata.name"]
@@ -73,24 +73,24 @@ class _Server:
     def _find_built_in(self, entry: Submission) -> Resource | None:
         return self._discovery.find(entry.obj["apiVersion"], entry.obj["kind"])
 
-    def _judge_each(self, submissions: Sequence[Submission]) -> dict[str, Answer]:
+    def _judge_each(self, submissions: Sequence[Submission]) -> dict[str, ServerAnswer]:
         answers = map_in_threads(self._judge, submissions)
         return {entry.key: answer for entry, answer in zip(submissions, answers, strict=True)}
 
-    def _judge(self, entry: Submission) -> Answer:
+    def _judge(self, entry: Submission) -> ServerAnswer:
         if resource := self._find_built_in(entry):
             return self._ask(entry, resource)
         if entry.definitions:
             return self._judge_custom(entry)
         group = get_group(entry.obj)
         if not self._discovery.is_built_in(group):
-            return _refuse(entry, Outcome.UNDEFINED)
-        return _refuse(entry, Outcome.NOT_VALIDATED, self._discovery.list_versions(group, entry.obj["kind"]))
+            return _refuse(entry, RequestOutcome.UNDEFINED)
+        return _refuse(entry, RequestOutcome.NOT_VALIDATED, self._discovery.list_versions(group, entry.obj["kind"]))
 
-    def _judge_custom(self, entry: Submission) -> Answer:
+    def _judge_custom(self, entry: Submission) -> ServerAnswer:
         established = [definition for definition in entry.definitions if definition in self._established]
         if not established:
-            return _refuse(entry, Outcome.DEFINITION_REFUSED)
+            return _refuse(entry, RequestOutcome.DEFINITION_REFUSED)
         answers = []
         for own in established:
             if own.serves(entry.obj):
@@ -98,24 +98,26 @@ class _Server:
                 resource = Resource(api_version=api_version, plural=own.plural, is_namespaced=own.is_namespaced)
                 answers.append(self._ask(entry, resource))
         served = [f"{own.group}/{version}" for own in established for version in own.versions]
-        return _combine(answers) if answers else _refuse(entry, Outcome.NOT_VALIDATED, served)
+        return _combine(answers) if answers else _refuse(entry, RequestOutcome.NOT_VALIDATED, served)
 
-    def _ask(self, entry: Submission, resource: Resource) -> Answer:
+    def _ask(self, entry: Submission, resource: Resource) -> ServerAnswer:
         try:
             obj = preparing.build_request(entry.obj) | {"apiVersion": resource.api_version}
         except UsageError as error:
-            return Answer(outcome=Outcome.NOT_VALIDATED, causes=(Cause(type="Not sent", text=str(error)),))
+            return ServerAnswer(
+                outcome=RequestOutcome.NOT_VALIDATED, causes=(RejectionCause(type="Not sent", text=str(error)),)
+            )
         namespace = entry.scope.namespace
         preparing.remove_namespace(obj)
         # Kubernetes keeps its own groups to itself, so a definition in one of them may never be served.
         is_new_kind = not self._discovery.is_built_in(get_group(obj))
         reply = send(self._kubectl, resource.locate(namespace) + DRY_RUN, obj, is_new_kind=is_new_kind)
         if reply.status == HTTPStatus.NOT_FOUND and not (is_new_kind or self._find_built_in(entry)):
-            return Answer(outcome=Outcome.DEFINITION_REFUSED, status=reply.status, causes=reply.causes)
+            return ServerAnswer(outcome=RequestOutcome.DEFINITION_REFUSED, status=reply.status, causes=reply.causes)
         causes = reply.causes
         if resource.is_namespaced:
             causes += self._namespace_causes.get(entry.namespace, ())
-        answer = Answer(
+        answer = ServerAnswer(
             outcome=_read_outcome(reply),
             status=reply.status,
             causes=causes,
@@ -126,31 +128,31 @@ class _Server:
         return _hide_secret(answer, entry) if is_secret(entry.obj) else answer
 
 
-def _refuse(entry: Submission, outcome: Outcome, served: Sequence[str] = ()) -> Answer:
+def _refuse(entry: Submission, outcome: RequestOutcome, served: Sequence[str] = ()) -> ServerAnswer:
     """Return kubectl's answer for a kind that is not served, with the API versions that are."""
     text = f'no matches for kind "{entry.obj["kind"]}" in version "{entry.obj["apiVersion"]}"'
     if served:
         text += f": this API version is not served; use {' or '.join(dict.fromkeys(served))}"
-    elif outcome is Outcome.NOT_VALIDATED and not entry.definitions:
+    elif outcome is RequestOutcome.NOT_VALIDATED and not entry.definitions:
         text += ": no API that is on by default has this kind"
-    return Answer(outcome=outcome, causes=(Cause(field="apiVersion", type=NOT_SERVED, text=text),))
+    return ServerAnswer(outcome=outcome, causes=(RejectionCause(field="apiVersion", type=NOT_SERVED, text=text),))
 
 
-def _combine(answers: Sequence[Answer]) -> Answer:
+def _combine(answers: Sequence[ServerAnswer]) -> ServerAnswer:
     """Return one answer for those of several definitions."""
-    if failed := [answer for answer in answers if answer.outcome is Outcome.FAILED]:
+    if failed := [answer for answer in answers if answer.outcome is RequestOutcome.FAILED]:
         return failed[0]
     if len({answer.causes for answer in answers}) == 1:
         return answers[0]
     causes = dict.fromkeys(cause for answer in answers for cause in answer.causes)
-    return replace(answers[0], outcome=Outcome.AMBIGUOUS, causes=tuple(causes))
+    return replace(answers[0], outcome=RequestOutcome.AMBIGUOUS, causes=tuple(causes))
 
 
-def _read_outcome(reply: Reply) -> Outcome:
+def _read_outcome(reply: Reply) -> RequestOutcome:
     if reply.is_accepted or reply.status in _VALIDATED:
-        return Outcome.JUDGED
+        return RequestOutcome.JUDGED
     is_refused = reply.is_rejection or reply.status == HTTPStatus.INTERNAL_SERVER_ERROR
-    return Outcome.NOT_VALIDATED if is_refused else Outcome.FAILED
+    return RequestOutcome.NOT_VALIDATED if is_refused else RequestOutcome.FAILED
 
 
 def _restore(stored: JSON, entry: Submission) -> JSON:
@@ -163,7 +165,7 @@ def _restore(stored: JSON, entry: Submission) -> JSON:
     return preparing.remove_assigned(stored) | {"apiVersion": entry.obj["apiVersion"]}
 
 
-def _hide_secret(answer: Answer, entry: Submission) -> Answer:
+def _hide_secret(answer: ServerAnswer, entry: Submission) -> ServerAnswer:
     return replace(
         answer,
         causes=tuple(secrets.hide_cause(cause, entry.obj) for cause in answer.causes),

@@ -10,9 +10,9 @@ from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, EXIT_USAGE, Cell, UsageError, combine_exit_codes
 from lab.core.version import rank_version
 from lab.report.changes.effects import Effect
-from lab.report.changes.entries import Entry
+from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
-from lab.tools.check.results import Exchange, Result, list_results, list_unjudged
+from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
 from lab.tools.common.gaps import Gap, Unjudged
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
@@ -32,12 +32,12 @@ class Coverage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Verdict:
+class CheckVerdict:
     """The results of the ``versions`` that have answered, oldest first, and those that have not."""
 
     versions: Sequence[Cell]
     unanswered: Sequence[Cell]
-    results: Sequence[Result]
+    results: Sequence[PartResult]
     comparisons: Sequence[Comparison]
     unjudged: Sequence[Unjudged] = ()
     has_charts: bool = False
@@ -46,7 +46,7 @@ class Verdict:
     @classmethod
     def reach(
         cls, cells: Sequence[Cell], exchanges: Mapping[Cell, Exchange], *, allows_unjudged: bool = False
-    ) -> Verdict:
+    ) -> CheckVerdict:
         """Judge the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
         ordered = {cell: exchanges[cell] for cell in versions}
@@ -63,7 +63,7 @@ class Verdict:
         )
 
     @property
-    def judged(self) -> list[Result]:
+    def judged(self) -> list[PartResult]:
         """The objects and pods that have a verdict."""
         return [result for result in self.results if result.gap is None]
 
@@ -87,7 +87,7 @@ class Verdict:
         """Return whether a part with this gap fails the check."""
         return gap.fails(allows_unjudged=self.allows_unjudged)
 
-    def list_failures(self, further: Iterable[Entry] = ()) -> list[str]:
+    def list_failures(self, further: Iterable[ChangeEntry] = ()) -> list[str]:
         """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
         failures = self.list_harms(further)
         gaps = [part.gap for part in self.unjudged if part.gap is not Gap.NO_LONGER_RENDERS]
@@ -95,7 +95,7 @@ class Verdict:
             failures.append(f"{count(unjudged, 'part')} of the input not judged")
         return failures if failures or self.judged else [NOTHING_JUDGED]
 
-    def list_harms(self, further: Iterable[Entry] = ()) -> list[str]:
+    def list_harms(self, further: Iterable[ChangeEntry] = ()) -> list[str]:
         """Return those of the failures that the upgrade causes."""
         entries = [*(entry for comparison in self.comparisons for entry in comparison.entries), *further]
         failures = []
@@ -136,10 +136,10 @@ class Verdict:
             )
 
 
-def _is_namespaced(result: Result) -> bool:
+def _is_namespaced(result: PartResult) -> bool:
     return all(answer.is_namespaced for answer in result.answers.values())
 
 
-def _names_rival(result: Result) -> bool:
+def _names_rival(result: PartResult) -> bool:
     """Return whether an object that ``-n`` leaves out suggests another value. Any application may use kube-system."""
     return result.part.names_namespace and not str(result.part.namespace).startswith("kube-")

@@ -28,7 +28,7 @@ _METADATA = (CHART_FILE, "requirements.yaml", *_LOCKS)
 _EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+(?:[-+][\w.+-]+)?")
 
 
-class Downloader:
+class ChartDownloader:
     """Runs ``helm dependency build`` on a copy of a chart's metadata. A failure raises ToolFailure with its cause."""
 
     def __init__(self, cache: Path) -> None:

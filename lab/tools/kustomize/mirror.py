@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab.tools.common.programs import Fault, ToolFailure, ToolResult
 from lab.tools.helm.chart import read_archive
-from lab.tools.helm.dependencies import Downloader
+from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.kustomize.references import InflatedChart, References
 
 _HELM = """\
@@ -23,7 +23,7 @@ def locate(path: str, root: Path) -> Path:
     return Path(root, *Path(path).parts[1:])
 
 
-def fill(root: Path, references: References, downloader: Downloader) -> None:
+def fill(root: Path, references: References, downloader: ChartDownloader) -> None:
     """Copy the files of a build below ``root``, and add its charts. Raise ToolFailure if one cannot be had."""
     for file in references.files:
         _copy_file(file, root)
@@ -50,7 +50,7 @@ def _copy_file(file: str, root: Path) -> None:
     shutil.copyfile(file, copy)
 
 
-def _add_chart(chart: InflatedChart, root: Path, downloader: Downloader) -> None:
+def _add_chart(chart: InflatedChart, root: Path, downloader: ChartDownloader) -> None:
     """Put a chart where Kustomize looks first. Its own download has neither a cache nor the user's credentials."""
     if not shutil.which("helm"):
         raise ToolFailure(ToolResult(error="helm is not on PATH", fault=Fault.MISSING))

@@ -31,7 +31,7 @@ from lab.tools.kustomize.kustomizations import NAMES, find_file_name
 from lab.tools.kustomize.references import References
 
 if TYPE_CHECKING:
-    from lab.tools.helm.dependencies import Downloader
+    from lab.tools.helm.dependencies import ChartDownloader
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)
@@ -83,7 +83,7 @@ class Kustomize:
 
     kubectl: str = "kubectl"
     may_read: Callable[[str], bool] = lambda file: False
-    downloader: Downloader | None = None
+    downloader: ChartDownloader | None = None
     traces_origins: bool = False
 
     def build_all(self, planned: Sequence[KustomizeBuild]) -> list[KustomizeBuild]:
@@ -145,7 +145,7 @@ class _Job:
         self.wrapper = ""
         self.result: ToolResult | None = None
 
-    def copy(self, scratch: Path, downloader: Downloader) -> None:
+    def copy(self, scratch: Path, downloader: ChartDownloader) -> None:
         """Build a copy, which Kustomize may write to."""
         from lab.tools.kustomize import mirror
 

@@ -15,7 +15,7 @@ from lab.tools.common.gaps import KUSTOMIZATION, Gap, Unjudged
 from lab.tools.kustomize.kustomizations import NAMES
 from lab.tools.kustomize.program import KustomizeBuild
 from lab.tools.reader.objects import list_parts, read_rendered
-from lab.tools.reader.parts import ObjectPart, Part, Role, Unit
+from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
 from lab.tools.reader.walk import InputReader, add_keys
 
 _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
@@ -67,7 +67,7 @@ class Builds:
 
     def _list_objects(self, build: KustomizeBuild) -> Iterator[Part]:
         references = build.references
-        unit = Unit(
+        unit = DeployedUnit(
             name=build.folder,
             folder=build.folder,
             is_rendered=True,

@@ -15,7 +15,7 @@ from lab.tools.helm.charts import CHART_FILE
 from lab.tools.helm.versions import split_by_template
 from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.objects import list_parts, read_rendered
-from lab.tools.reader.parts import ObjectPart, Part, Role, Unit, digest_object
+from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role, digest_object
 from lab.tools.reader.rendering import ChartRendering
 from lab.tools.reader.walk import InputSelection, add_keys
 
@@ -48,7 +48,7 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
 
 def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterator[Part]:
     chart, variant, *_ = rendering.job
-    unit = Unit(
+    unit = DeployedUnit(
         name=f"{chart.folder} with {variant.name}" if variant.files else chart.folder,
         folder=chart.folder,
         is_rendered=True,

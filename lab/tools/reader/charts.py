@@ -17,7 +17,7 @@ from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.common.programs import ToolFailure, ToolResult
 from lab.tools.helm.chart import Chart, parse_mapping
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
-from lab.tools.helm.dependencies import Downloader
+from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.listing import ListedFile, Listing
@@ -121,7 +121,7 @@ def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) 
     return [folder for folder in applications if not listing.exclusions.exclude(os.path.join(folder, CHART_FILE))]
 
 
-def download_dependencies(chart: Chart, downloader: Downloader | None) -> ToolResult | None:
+def download_dependencies(chart: Chart, downloader: ChartDownloader | None) -> ToolResult | None:
     """Give a chart the dependencies that it lacks. Return the failure, if there is one."""
     try:
         if downloader:

@@ -17,7 +17,7 @@ from lab.tools.reader.build_parts import Builds
 from lab.tools.reader.charts import VAULT, ChartInput
 from lab.tools.reader.listing import ListedFile, is_manifest
 from lab.tools.reader.objects import has_object, is_meant_as_manifest, list_parts, mentions_object
-from lab.tools.reader.parts import ObjectPart, Part, Role, Unit
+from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
 
 _TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
@@ -112,7 +112,7 @@ class _Files:
         documents = list(self._reader.parse(opened))
         if any(isinstance(document, Problem) for document in documents) and not self._must_parse(text, listed):
             documents = [replace(own, harmless=True) if isinstance(own, Problem) else own for own in documents]
-        unit = Unit(name=file, folder=os.path.dirname(file) or ".")
+        unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
         forced = selected if selected in namespaces else namespaces[0]

@@ -10,7 +10,7 @@ from dataclasses import replace
 from lab.manifest.read import Item, Problem, RenderedText, read
 from lab.manifest.workloads import Object, get_mapping, get_name
 from lab.tools.common.gaps import Gap, Unjudged
-from lab.tools.reader.parts import ObjectPart, Part, Role, Unit
+from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
 
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]\s*["']?(?:[\w./-]*v\d|[{$])""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")
@@ -40,7 +40,7 @@ def is_meant_as_manifest(text: str) -> bool:
 
 
 def list_parts(
-    documents: Iterable[Item | Problem], unit: Unit, role: Role, selected: str | None, forced: str | None = None
+    documents: Iterable[Item | Problem], unit: DeployedUnit, role: Role, selected: str | None, forced: str | None = None
 ) -> Iterator[Part]:
     """Yield a part for each object and each error. A template gets one.
 
@@ -73,7 +73,7 @@ def read_rendered(text: str, file: str) -> list[Item | Problem]:
     return list(read(RenderedText(text), file))
 
 
-def _describe_error(problem: Problem, unit: Unit) -> Unjudged:
+def _describe_error(problem: Problem, unit: DeployedUnit) -> Unjudged:
     """Return the part for an error. The parser can quote a Secret or a password that it stumbles over."""
     if problem.harmless:
         return Unjudged(Gap.NO_OBJECT, problem.file, error="not YAML", line=problem.line)

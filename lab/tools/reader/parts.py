@@ -24,7 +24,7 @@ class Role(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Unit:
+class DeployedUnit:
     """What is deployed together: a file, a kustomization, or a chart with some values.
 
     Two units that have one of their ``workload_sources`` in common are alternatives, as the overlays of one base are.
@@ -56,7 +56,7 @@ class ObjectPart:
     """The object as its file has it, before any kustomization."""
     title: str
     """Its kind and its name."""
-    unit: Unit
+    unit: DeployedUnit
     namespace: str | None
     """None if neither the input nor ``-n`` names one."""
     names_namespace: bool

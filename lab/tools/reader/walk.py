@@ -21,7 +21,7 @@ from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
 from lab.tools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
 
 if TYPE_CHECKING:
-    from lab.tools.helm.dependencies import Downloader
+    from lab.tools.helm.dependencies import ChartDownloader
     from lab.tools.helm.values_files import ValuesFile
     from lab.tools.kustomize.program import KustomizeBuild
     from lab.tools.reader.charts import FoundCharts
@@ -38,7 +38,7 @@ class InputSelection:
     renders: bool = False
     is_exhaustive: bool = False
     values: Sequence[ValuesFile] = ()
-    downloader: Downloader | None = None
+    downloader: ChartDownloader | None = None
 
 
 class InputText(NamedTuple):

@@ -18,9 +18,9 @@ from lab.manifest.workloads import Workload, get_group, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import apply_defaults, select_defaulting
 from lab.rules.qos import Behaviour, select_behaviour
+from lab.tools.admission.resource_errors import find_resource_errors, is_windows
+from lab.tools.admission.versions import LAST_CHECKED
 from lab.tools.pods.scope import cite
-from lab.tools.rules.resource_errors import find_resource_errors, is_windows
-from lab.tools.rules.versions import LAST_CHECKED
 from lab.tools.scan import advice
 from lab.tools.scan.cure import POLICY
 from lab.tools.scan.effects import list_effects, read_priority

@@ -8,16 +8,16 @@ from dataclasses import replace
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import group_changes
 from lab.tools.check.comparing import Comparison
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout.pod_changes import PodChanges, identify_workload
 
 
-def drop_all(verdict: Verdict) -> Verdict:
+def drop_all(verdict: CheckVerdict) -> CheckVerdict:
     """Return the verdict without its changes of class."""
     return _filter(verdict, lambda comparison, change: False)
 
 
-def drop_measured(verdict: Verdict, pods: Sequence[PodChanges]) -> Verdict:
+def drop_measured(verdict: CheckVerdict, pods: Sequence[PodChanges]) -> CheckVerdict:
     """Return the verdict with the changes of class of only those pods that the nodes have not compared."""
     measured = set()
     for changes in pods:
@@ -30,7 +30,7 @@ def drop_measured(verdict: Verdict, pods: Sequence[PodChanges]) -> Verdict:
     return _filter(verdict, is_unmeasured)
 
 
-def _filter(verdict: Verdict, keeps: Callable[[Comparison, Change], bool]) -> Verdict:
+def _filter(verdict: CheckVerdict, keeps: Callable[[Comparison, Change], bool]) -> CheckVerdict:
     comparisons = []
     for comparison in verdict.comparisons:
         others = [entry for entry in comparison.entries if entry.effect is not Effect.CLASS]

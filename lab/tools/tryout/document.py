@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from lab.core.model import JSON
 from lab.tools.check import document as check_document
 from lab.tools.check.document import describe_entry, describe_subject
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout.pod_changes import PodChanges
 
 
 def build_document(
-    verdict: Verdict, pods: Sequence[PodChanges], failures: Sequence[str], not_measured: Sequence[JSON]
+    verdict: CheckVerdict, pods: Sequence[PodChanges], failures: Sequence[str], not_measured: Sequence[JSON]
 ) -> JSON:
     """Return the document. ``failures`` are the reasons for which ``--strict`` fails."""
     document = check_document.build_document(verdict)

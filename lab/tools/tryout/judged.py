@@ -8,22 +8,22 @@ from dataclasses import replace
 from lab.core.model import Cell
 from lab.experiment import Experiment
 from lab.experiment.cases import OwnerRejection
-from lab.kubernetes.replies import Cause
+from lab.kubernetes.replies import RejectionCause
 from lab.manifest.owners import is_partial
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload, get_name
-from lab.tools.check.answers import Answer, Outcome
 from lab.tools.check.pods import POD
+from lab.tools.check.server_answers import RequestOutcome, ServerAnswer
 from lab.tools.pods.scope import Located, cite
 
-_VALIDATION = (Outcome.JUDGED, Outcome.NOT_VALIDATED)
+_VALIDATION = (RequestOutcome.JUDGED, RequestOutcome.NOT_VALIDATED)
 _CLASS_FIELDS = {"PriorityClass": "priorityClassName", "RuntimeClass": "runtimeClassName"}
 
 
 class VersionAnswers:
     """The answers of one version, by the keys of their objects."""
 
-    def __init__(self, answers: Mapping[str, Answer]) -> None:
+    def __init__(self, answers: Mapping[str, ServerAnswer]) -> None:
         self._answers = answers
 
     def find_rejection(self, workload: Workload) -> OwnerRejection | None:
@@ -53,7 +53,7 @@ class VersionAnswers:
                 case.rejections[cell.version] = rejection
 
 
-def _is_kept(cause: Cause) -> bool:
+def _is_kept(cause: RejectionCause) -> bool:
     return cause.field == "metadata.name" or not cause.field.startswith("metadata.")
 
 

@@ -219,7 +219,7 @@ class KeptWatch(Watch):
         return (SAMPLING_STAGE,)
 
 
-class LimitSearch(Watch):
+class FindLimit(Watch):
     """``--find-limit``: rounds of the watch with other memory limits, on one version."""
 
     compares = False

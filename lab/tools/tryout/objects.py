@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from lab.core.files import write_atomically
 from lab.core.model import Cell
 from lab.runner.plan import new_run_id
-from lab.tools.check.answers import Answer, format_answers
 from lab.tools.check.pairing import pair_parts
 from lab.tools.check.results import Exchange
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.server_answers import ServerAnswer, format_answers
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout.judged import Judged, VersionAnswers
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.trial import Trial
@@ -23,13 +23,13 @@ RAW_FOLDER = "_objects"
 class Checked:
     """The verdict, and the same answers for looking up a workload."""
 
-    verdict: Verdict
+    verdict: CheckVerdict
     judged: Judged
 
 
 def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
     """Reach the verdict, and store the answers. Raise UsageError if there was nothing to answer for."""
-    verdict = Verdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
+    verdict = CheckVerdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
     if not source.workloads:
         if not verdict.measure_coverage().total:
             source.require_anything()
@@ -38,7 +38,7 @@ def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange])
         run = trial.flags.results / RAW_FOLDER / new_run_id()
         for cell, exchange in exchanges.items():
             write_atomically(run / f"{cell.name}.jsonl", format_answers(exchange.answers))
-    answers: dict[Cell, dict[str, Answer]] = {cell: {} for cell in exchanges}
+    answers: dict[Cell, dict[str, ServerAnswer]] = {cell: {} for cell in exchanges}
     # A generated name gives an object another key on each version.
     for copies in pair_parts({cell: own.questions.parts for cell, own in exchanges.items()}):
         for cell, part in copies.items():

@@ -16,7 +16,7 @@ from lab.manifest.read import KeyPath
 from lab.manifest.workloads import Workload
 from lab.report import diff
 from lab.report.changes.effects import Change, Effect, split_quantity
-from lab.report.changes.entries import Entry, list_entries
+from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.quantities import Quantity
 from lab.report.sides import build_attempt_side
 from lab.report.subjects import NODE, Subject
@@ -24,7 +24,7 @@ from lab.results.reading import Reading
 from lab.stages.kernel import read_failures
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.pods import POD
-from lab.tools.tryout.output.advice import Answer, describe_answer
+from lab.tools.tryout.output.advice import PodAnswer, describe_answer
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import Cause, Outcome
@@ -64,7 +64,7 @@ class PodChanges:
     before: Cell
     now: Cell
     is_watch: bool
-    entries: Sequence[Entry]
+    entries: Sequence[ChangeEntry]
     same: Sequence[Subject]
     """The pods that have an answer on both versions, and no change of their class, values or outcome."""
     uncompared: Sequence[Subject]
@@ -97,7 +97,7 @@ def compare_versions(
     return comparisons
 
 
-def _compare_pair(old: Measured, new: Measured, titles: Mapping[str, str], said: Sequence[Entry]) -> PodChanges:
+def _compare_pair(old: Measured, new: Measured, titles: Mapping[str, str], said: Sequence[ChangeEntry]) -> PodChanges:
     subjects = {
         name: describe_pod(workload, titles[name]) for name, workload in new.workloads.items() if name in old.workloads
     }
@@ -165,7 +165,7 @@ def _compare_outcomes(
     unknown = set()
     for name, subject in subjects.items():
         before, now = (
-            Answer.from_round(watch, name, read_expectations(run.workloads[name]))
+            PodAnswer.from_round(watch, name, read_expectations(run.workloads[name]))
             for watch, run in zip(rounds, (old, new), strict=True)
         )
         if any(answer.assessment.outcome is Outcome.UNKNOWN or not answer.pod.qos for answer in (before, now)):
@@ -175,12 +175,12 @@ def _compare_outcomes(
     return quantities, unknown
 
 
-def _identify_outcome(answer: Answer) -> Hashable:
+def _identify_outcome(answer: PodAnswer) -> Hashable:
     causes = {indication.cause for indication in answer.assessment.indications}
     return answer.assessment.outcome, _KINDS_OF_FAILURE & causes
 
 
-def _build_difference(name: str, before: Answer, now: Answer) -> Difference:
+def _build_difference(name: str, before: PodAnswer, now: PodAnswer) -> Difference:
     direction = Direction.from_ranks(before.assessment.is_good, now.assessment.is_good)
     old, new = (_OUTCOME_WORDS[answer.assessment.outcome] for answer in (before, now))
     return Difference(

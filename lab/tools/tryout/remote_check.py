@@ -12,12 +12,12 @@ from lab.manifest.workloads import Workload
 from lab.stages import dry_run
 from lab.stages.common.context import StageContext
 from lab.terminal import console
-from lab.tools.check.answers import format_answers, parse_answers
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.installing import remove_all
 from lab.tools.check.planning import Submission, plan_questions
 from lab.tools.check.rendering import render_charts
 from lab.tools.check.results import Exchange
+from lab.tools.check.server_answers import format_answers, parse_answers
 from lab.tools.check.submitting import submit
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.tryout.judged import VersionAnswers

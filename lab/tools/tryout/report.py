@@ -34,14 +34,14 @@ from lab.tools.tryout.trial import Trial
 from lab.tools.tryout.unmeasured import Unmeasured
 
 
-class Report(NamedTuple):
+class TryReport(NamedTuple):
     """What ``--json`` prints, and the exit code."""
 
     document: JSON
     code: int
 
 
-def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, results: Sequence[Ran]) -> Report:
+def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, results: Sequence[Ran]) -> TryReport:
     """Print the answer, the values of the pods, and which pods were not measured."""
     runs = [run for ran in results for run in _list_runs(ran)]
     titles = {name: title for ran in results for name, title in choose_titles(ran.group.workloads).items()}
@@ -77,7 +77,7 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     invalid = [Unmeasured(own, f"it is invalid: {'; '.join(list_errors(own))}", EXIT_UNKNOWN) for own in plan.invalid]
     not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in (*missing, *invalid)]
     code = choose_exit_code([choose_exit_code(codes, fails=fails), verdict.fault_code])
-    return Report(build_document(verdict, changes, failures, not_measured), code)
+    return TryReport(build_document(verdict, changes, failures, not_measured), code)
 
 
 def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from lab.experiment import Experiment
     from lab.nodes.contract import Provider
     from lab.runner.lab import Lab
-    from lab.tools.helm.dependencies import Downloader
+    from lab.tools.helm.dependencies import ChartDownloader
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +22,7 @@ class TryFlags:
     versions: str = ""
     namespace: str | None = None
     render: bool = False
-    downloader: Downloader | None = None
+    downloader: ChartDownloader | None = None
     exclude: Sequence[str] = ()
     gates: Sequence[str] = ()
     results: Path | None = None

@@ -23,7 +23,7 @@ from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_re
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
-from lab.tools.rules.overhead import apply_overhead
+from lab.tools.admission.overhead import apply_overhead
 
 NODE_HEADROOM_MIB = 3072
 """Memory that a node needs besides its pods, including the eviction threshold of 2 GiB."""

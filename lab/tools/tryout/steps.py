@@ -18,7 +18,7 @@ from lab.tools.tryout.live import Live
 from lab.tools.tryout.output import opening
 from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
 from lab.tools.tryout.reading import find_pods, read
-from lab.tools.tryout.report import Report, choose_exit_code, report
+from lab.tools.tryout.report import TryReport, choose_exit_code, report
 from lab.tools.tryout.request import Nodes, TryFlags
 from lab.tools.tryout.run import run_groups
 from lab.tools.tryout.trial import Trial, set_up
@@ -48,7 +48,9 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
     return code
 
 
-def _check_first(trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept) -> Report:
+def _check_first(
+    trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
+) -> TryReport:
     """The API servers run without a node. Their verdict is printed whatever happens to the pods."""
     # Only the pods of a chart depend on the servers. Any other problem with the pods is reported before they start.
     source = None if parts.charts else find_pods(trial, reader, parts, {})
@@ -72,7 +74,7 @@ def _check_first(trial: Trial, reader: InputReader, parts: InputParts, folders: 
 
 def _check_on_the_nodes(
     trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
-) -> Report:
+) -> TryReport:
     """Each version gets one remote node, which judges the objects and then runs the pods."""
     source = find_pods(trial, reader, parts, {})
     plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)

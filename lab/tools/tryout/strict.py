@@ -9,12 +9,12 @@ from lab.answers.outcomes import State
 from lab.core.formatting import count
 from lab.report.changes.effects import Effect
 from lab.stages.common.admission import read_admissions
-from lab.tools.check.verdict import NOTHING_JUDGED, Verdict
+from lab.tools.check.verdict import NOTHING_JUDGED, CheckVerdict
 from lab.tools.tryout.pod_changes import Measured, PodChanges
 
 
 def list_failures(
-    verdict: Verdict, pods: Sequence[PodChanges], runs: Sequence[Measured], invalid_pods: int
+    verdict: CheckVerdict, pods: Sequence[PodChanges], runs: Sequence[Measured], invalid_pods: int
 ) -> list[str]:
     """Return a phrase for each reason, such as ``2 objects newly rejected``.
 

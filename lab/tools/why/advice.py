@@ -12,8 +12,8 @@ from lab.core.formatting import MIB
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import REGULAR_CONTAINER, iter_containers
-from lab.tools.rules.limit_ranges import Constraint
-from lab.tools.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation
+from lab.tools.admission.limit_ranges import Constraint
+from lab.tools.admission.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation
 
 EXAMPLES = {"cpu": Fraction(1, 10), "memory": Fraction(128 << 20)}
 """Quantities to suggest if the pod specifies none."""

@@ -29,6 +29,11 @@ from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.validation import find_validation_errors
+from lab.tools.admission.limit_ranges import read_constraints
+from lab.tools.admission.notation import Notation, format_memory, get_name
+from lab.tools.admission.overhead import apply_overhead, find_overhead_errors, find_runtime_class
+from lab.tools.admission.resource_errors import find_resource_errors, find_version_errors
+from lab.tools.admission.versions import LAST_CHECKED
 from lab.tools.pods.quantities import (
     fill_placeholders,
     find_invalid_quantity,
@@ -36,11 +41,6 @@ from lab.tools.pods.quantities import (
     remove_placeholders,
 )
 from lab.tools.pods.scope import cite
-from lab.tools.rules.limit_ranges import read_constraints
-from lab.tools.rules.notation import Notation, format_memory, get_name
-from lab.tools.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
-from lab.tools.rules.resource_errors import find_resource_errors, find_version_errors
-from lab.tools.rules.versions import LAST_CHECKED
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
 from lab.tools.why.formulas import explain_container_values, explain_pod_values
 from lab.tools.why.mistakes import (

@@ -9,11 +9,11 @@ from lab.core.formatting import count
 from lab.core.model import ParseError
 from lab.manifest.workloads import Object, list_mappings
 from lab.rules.statuses import LOST, OOM_KILLED, REMOVED
-from lab.tools.rules.notation import format_memory
+from lab.tools.admission.notation import format_memory
 from lab.tools.why.evictions import explain_eviction
 from lab.tools.why.incidents import Incident, IncidentKind
 from lab.tools.why.inventory import Explainer, PodRecord
-from lab.tools.why.memory_limits import Limit, find_memory_limits
+from lab.tools.why.memory_limits import MemoryLimit, find_memory_limits
 
 LABELS = {
     IncidentKind.OOM_KILL: "OOM-killed",
@@ -47,7 +47,7 @@ class Diagnosis:
     cause: str = ""
     purpose: str = ""
     command: str = ""
-    limits: Sequence[Limit] = ()
+    limits: Sequence[MemoryLimit] = ()
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON representation."""
@@ -154,7 +154,7 @@ def _list_facts(incident: Incident) -> list[str]:
     return facts
 
 
-def _explain_oom_kill(incident: Incident, limits: Sequence[Limit], node_memory: int | None) -> tuple[str, str]:
+def _explain_oom_kill(incident: Incident, limits: Sequence[MemoryLimit], node_memory: int | None) -> tuple[str, str]:
     """Return the cause and the flags for `lab try`. The status is the same for a kill at a limit and by the node."""
     remedy = "A memory request that covers its usage makes such a kill less likely."
     if not limits:
@@ -173,7 +173,7 @@ def _explain_oom_kill(incident: Incident, limits: Sequence[Limit], node_memory: 
     return f"{described} {cause}", "--real-images --find-limit"
 
 
-def _describe_limit(limit: Limit, incident: Incident) -> str:
+def _describe_limit(limit: MemoryLimit, incident: Incident) -> str:
     if limit.level == "pod":
         text = f"The pod's containers share a memory limit of {limit.text}"
     elif limit.is_default or incident.has_default_limit:

@@ -18,7 +18,7 @@ from lab.rules.pods import (
     compute_pod_limits,
     compute_pod_request,
 )
-from lab.tools.rules.notation import format_memory, format_quantity
+from lab.tools.admission.notation import format_memory, format_quantity
 
 WEIGHTS = {
     LINEAR.name: "1 + (shares - 2) x 9999 / 262142",

@@ -45,7 +45,7 @@ class OomKill:
 
 
 @dataclass(frozen=True, slots=True)
-class StartFailure:
+class StartEvent:
     """The kubelet's newest event about why a pod does not start."""
 
     reason: str
@@ -81,7 +81,7 @@ class LiveReport:
     last_oom_kill: OomKill | None
     system_ooms: list[str] | None = None
     """When the node ran out of memory. Read only for a pod that runs or has an OOM kill."""
-    start_failure: StartFailure | None = None
+    start_failure: StartEvent | None = None
     """Read only for a pending pod whose status does not say why it waits."""
     cgroups: list[CgroupComparison] = field(default_factory=list)
     weight_formula: str | None = None
@@ -133,11 +133,11 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     return report
 
 
-def _find_start_failure(pod: Object, reader: ClusterReader) -> StartFailure | None:
+def _find_start_failure(pod: Object, reader: ClusterReader) -> StartEvent | None:
     metadata = pod["metadata"]
     for event in reversed(reader.list_warnings(metadata["namespace"], metadata["uid"])):
         if is_start_failure(str(event.get("reason"))):
-            return StartFailure(event["reason"], str(event.get("message") or ""))
+            return StartEvent(event["reason"], str(event.get("message") or ""))
     return None
 
 

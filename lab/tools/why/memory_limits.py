@@ -9,11 +9,11 @@ from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_re
 from lab.rules.expected import iter_containers
 from lab.rules.pods import compute_pod_limits
 from lab.rules.qos import Behaviour
-from lab.tools.rules.notation import Notation
+from lab.tools.admission.notation import Notation
 from lab.tools.why.running import apply_status
 
 
-class Limit(NamedTuple):
+class MemoryLimit(NamedTuple):
     """The memory limit of a container or, if ``level`` is ``pod``, of the cgroup that its containers share."""
 
     level: str
@@ -25,7 +25,7 @@ class Limit(NamedTuple):
     """The limit of a resize that has not taken effect."""
 
 
-def find_memory_limits(workload: Workload, container: str, minor: int) -> list[Limit]:
+def find_memory_limits(workload: Workload, container: str, minor: int) -> list[MemoryLimit]:
     """Return the limits that a container can reach, its own first. Raise ParseError for a malformed pod."""
     desired = drop_nulls(workload.spec)
     spec, _ = apply_status(desired, workload.status)
@@ -35,11 +35,11 @@ def find_memory_limits(workload: Workload, container: str, minor: int) -> list[L
     resized = apply_defaults(desired, Behaviour.FIXED.defaults, limit_ranges)
     notation = Notation(spec, limit_ranges)
 
-    def build_limit(level: str, size: Fraction, wanted: Fraction | None, *, is_default: bool = False) -> Limit:
+    def build_limit(level: str, size: Fraction, wanted: Fraction | None, *, is_default: bool = False) -> MemoryLimit:
         pending = ""
         if wanted and wanted != size:
             pending = Notation(desired).format("memory", wanted)
-        return Limit(level, size, notation.format("memory", size), is_default, pending)
+        return MemoryLimit(level, size, notation.format("memory", size), is_default, pending)
 
     def get_size(resources: PodResources) -> Fraction | None:
         sizes = {name: entry.limits.get("memory") for name, _, entry in iter_containers(spec, resources)}

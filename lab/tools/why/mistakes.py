@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.manifest.workloads import get_mapping
 from lab.rules.defaults import PodLevelDefaults, PodResources, apply_defaults
-from lab.tools.rules.notation import Notation, get_name, is_in_bytes, iter_titled, iter_written
+from lab.tools.admission.notation import Notation, get_name, is_in_bytes, iter_titled, iter_written
 
 _WITHOUT_BYTE_UNIT = re.compile(r"([0-9.]+)m?")
 

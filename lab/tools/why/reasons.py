@@ -11,9 +11,9 @@ from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
 from lab.rules.expected import REGULAR_CONTAINER, iter_containers
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
-from lab.tools.rules.limit_ranges import read_constraints
-from lab.tools.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation, format_resource
-from lab.tools.rules.resource_errors import find_resource_errors
+from lab.tools.admission.limit_ranges import read_constraints
+from lab.tools.admission.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation, format_resource
+from lab.tools.admission.resource_errors import find_resource_errors
 from lab.tools.why.advice import ResourceChange, apply_changes, spell_out, suggest_budget, suggest_changes
 
 CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)

@@ -7,7 +7,7 @@ from typing import Any
 from lab.manifest.workloads import Object, Workload, drop_nulls, get_mapping, list_mappings
 from lab.rules.defaults import COMPUTE, apply_defaults, parse_resource_list
 from lab.rules.qos import Behaviour, classify_defaulted, select_behaviour
-from lab.tools.rules.resource_errors import find_resource_errors
+from lab.tools.admission.resource_errors import find_resource_errors
 
 STATUSES = {"containers": "containerStatuses", "initContainers": "initContainerStatuses"}
 REJECTED_STATE = "rejected"

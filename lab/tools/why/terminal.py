@@ -18,9 +18,9 @@ from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.terminal import console
+from lab.tools.admission.notation import format_memory
 from lab.tools.common.fragments import explain_partial
 from lab.tools.pods.scope import cite
-from lab.tools.rules.notation import format_memory
 from lab.tools.why.advice import ResourceChange, describe_limits
 from lab.tools.why.diagnosis import Diagnosis
 from lab.tools.why.explanation import Explanation, VersionAnswer, format_versions

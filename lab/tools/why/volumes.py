@@ -20,7 +20,7 @@ from lab.rules.defaults import PodResources, aggregate, parse_resource_list
 from lab.rules.expected import iter_containers
 from lab.rules.pods import compute_pod_limits
 from lab.rules.quantities import parse_quantity
-from lab.tools.rules.notation import Notation
+from lab.tools.admission.notation import Notation
 
 _STORAGE = "ephemeral-storage"
 

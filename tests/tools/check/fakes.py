@@ -1,10 +1,10 @@
 """Stand-ins for the API servers, which would otherwise be downloaded or built."""
 
-from lab.tools.check.answers import Answer
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
 from lab.tools.check.rendering import render_charts
 from lab.tools.check.results import Exchange
+from lab.tools.check.server_answers import ServerAnswer
 
 
 def build_discovery(version):
@@ -32,4 +32,4 @@ def build_exchange(source, cell, answer):
 
 def accept_objects(servers, cells, source):
     """Replace ``Servers._ask_together``."""
-    return {cell: build_exchange(source, cell, lambda entry: Answer(status=201)) for cell in cells}
+    return {cell: build_exchange(source, cell, lambda entry: ServerAnswer(status=201)) for cell in cells}

@@ -17,9 +17,9 @@ from lab.kubernetes.replies import Reply
 from lab.kubernetes.responses import list_reasons, list_warnings
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.check import installing
-from lab.tools.check.answers import Outcome
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
+from lab.tools.check.server_answers import RequestOutcome
 from lab.tools.check.submitting import submit
 from lab.tools.reader.file_parts import read_parts
 from tests.conftest import NEWEST, ROOT, require_version
@@ -118,7 +118,7 @@ def test_what_is_listed_before_it_is_served_is_awaited(kubectl, judge, monkeypat
 def test_a_custom_resource_without_its_definition_is_not_judged(judge):
     monitor = yaml.safe_load(write_object("ServiceMonitor", "web", "monitoring.coreos.com/v1"))
     route = yaml.safe_load(write_object("HTTPRoute", "web", "gateway.networking.k8s.io/v1"))
-    assert [answer.outcome for answer in judge(monitor, route)] == [Outcome.UNDEFINED] * 2
+    assert [answer.outcome for answer in judge(monitor, route)] == [RequestOutcome.UNDEFINED] * 2
 
 
 def test_a_namespace_that_cannot_exist_is_a_cause(judge):
@@ -130,7 +130,7 @@ def test_a_lasting_error_of_an_admission_plugin_is_a_rejection(judge):
     [answer] = judge(
         {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": POD | {"runtimeClassName": ""}}
     )
-    assert (answer.outcome, answer.status, len(answer.causes)) == (Outcome.NOT_VALIDATED, 500, 1)
+    assert (answer.outcome, answer.status, len(answer.causes)) == (RequestOutcome.NOT_VALIDATED, 500, 1)
 
 
 def test_no_address_of_the_input_is_called(kubectl, judge):

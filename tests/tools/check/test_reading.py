@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 from lab.core.model import Cell, UsageError
 from lab.manifest.read import read as read_documents
 from lab.tools.check import gitops
-from lab.tools.check.answers import Answer
+from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.subjects import build_subject
 from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.file_parts import read_parts
 from lab.tools.reader.objects import list_parts
-from lab.tools.reader.parts import Role, Unit
+from lab.tools.reader.parts import DeployedUnit, Role
 from lab.tools.reader.walk import add_keys
 from tests.helpers.manifests import open_input
 from tests.tools.check.fakes import build_exchange
@@ -45,7 +45,9 @@ def describe(parts):
 
 
 def render(source):
-    return build_exchange(source, Cell(distro="upstream", version="v1.37.1"), lambda entry: Answer()).questions.parts
+    return build_exchange(
+        source, Cell(distro="upstream", version="v1.37.1"), lambda entry: ServerAnswer()
+    ).questions.parts
 
 
 def test_objects_of_any_kind_have_their_lines_and_keys(read):
@@ -238,7 +240,7 @@ VALUES = st.recursive(
 )
 def test_every_document_with_a_header_becomes_a_part_with_a_key_of_its_own(objects):
     documents = add_keys(read_documents(yaml.safe_dump_all(objects), "a.yaml"), "a.yaml")
-    parts = list(list_parts(documents, Unit(name="a.yaml", folder="."), Role.DEPLOYED, None))
+    parts = list(list_parts(documents, DeployedUnit(name="a.yaml", folder="."), Role.DEPLOYED, None))
 
     assert len({part.key for part in parts}) == len(objects)
     assert not [part for part in parts if "{" in build_subject(part).cite()]

@@ -7,8 +7,8 @@ import shutil
 import pytest
 
 from lab.cli.main import main
-from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, Cause
-from lab.tools.check.answers import Answer, Outcome, format_answers, parse_answers
+from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
+from lab.tools.check.server_answers import RequestOutcome, ServerAnswer, format_answers, parse_answers
 from lab.tools.check.servers import Servers
 from tests.helpers.platforms import run_lab
 from tests.tools.check.fakes import build_exchange
@@ -23,38 +23,40 @@ from tests.tools.check.samples import (
 )
 
 REASON = 'spec.size: Invalid value: "3": too large'
-TOO_LARGE = Cause(field="spec.size", type="Invalid value", text=REASON)
-REWORDED = Cause(field="spec.size", type="Too long", text="spec.size: Too long")
-PLACEHOLDER = Cause(field="metadata.labels", type="Invalid value", text='metadata.labels: Invalid value: "${V}"')
-UNKNOWN = Cause(field="spec.size", type=UNKNOWN_FIELD, text='unknown field "spec.size"')
-INCOMPLETE = Cause(field="spec.selector", type=REQUIRED, text="spec.selector: Required value")
-FORBIDDEN = Cause(type="Status 403", text="violates PodSecurity")
-NO_MATCH = Cause(field="apiVersion", type="Not served", text="no matches for kind")
+TOO_LARGE = RejectionCause(field="spec.size", type="Invalid value", text=REASON)
+REWORDED = RejectionCause(field="spec.size", type="Too long", text="spec.size: Too long")
+PLACEHOLDER = RejectionCause(
+    field="metadata.labels", type="Invalid value", text='metadata.labels: Invalid value: "${V}"'
+)
+UNKNOWN = RejectionCause(field="spec.size", type=UNKNOWN_FIELD, text='unknown field "spec.size"')
+INCOMPLETE = RejectionCause(field="spec.selector", type=REQUIRED, text="spec.selector: Required value")
+FORBIDDEN = RejectionCause(type="Status 403", text="violates PodSecurity")
+NO_MATCH = RejectionCause(field="apiVersion", type="Not served", text="no matches for kind")
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
 
 
 def accept(*warnings, **spec):
-    return Answer(status=201, warnings=warnings, stored={"spec": spec})
+    return ServerAnswer(status=201, warnings=warnings, stored={"spec": spec})
 
 
-def reject(*causes, outcome=Outcome.JUDGED, status=422):
-    return Answer(outcome=outcome, status=status, causes=causes)
+def reject(*causes, outcome=RequestOutcome.JUDGED, status=422):
+    return ServerAnswer(outcome=outcome, status=status, causes=causes)
 
 
 def about(field):
-    return Cause(field=field, type=REQUIRED, text=f"{field}: {REQUIRED}")
+    return RejectionCause(field=field, type=REQUIRED, text=f"{field}: {REQUIRED}")
 
 
 def admit(qos, *causes):
-    return Answer(status=201, causes=causes, stored={"kind": "Pod", "status": {"qosClass": qos}})
+    return ServerAnswer(status=201, causes=causes, stored={"kind": "Pod", "status": {"qosClass": qos}})
 
 
 ACCEPTED = accept(size=3)
 REJECTED = reject(TOO_LARGE)
-UNDEFINED = reject(NO_MATCH, outcome=Outcome.UNDEFINED, status=None)
-UNSERVED = reject(NO_MATCH, outcome=Outcome.NOT_VALIDATED, status=None)
-REFUSED = reject(NO_MATCH, outcome=Outcome.DEFINITION_REFUSED, status=None)
-FAILED = reject(Cause(type="Status 504", text="etcd is down"), outcome=Outcome.FAILED, status=504)
+UNDEFINED = reject(NO_MATCH, outcome=RequestOutcome.UNDEFINED, status=None)
+UNSERVED = reject(NO_MATCH, outcome=RequestOutcome.NOT_VALIDATED, status=None)
+REFUSED = reject(NO_MATCH, outcome=RequestOutcome.DEFINITION_REFUSED, status=None)
+FAILED = reject(RejectionCause(type="Status 504", text="etcd is down"), outcome=RequestOutcome.FAILED, status=504)
 
 
 def gauge(name="a", size=3):
@@ -133,7 +135,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((REJECTED, reject(TOO_LARGE, REWORDED)), "Newly rejected - spec.size: Too long", 1),
         ((reject(PLACEHOLDER), reject(PLACEHOLDER, TOO_LARGE)), f"Newly rejected - {REASON} Gauge a (a.yaml:5) Rejected by both versions - metadata", 1),
         ((reject(UNKNOWN), REJECTED), f"Newly rejected - {REASON}", 1),
-        ((reject(FORBIDDEN), reject(Cause(type="Status 400", text="cannot decode"))), "Newly rejected - cannot decode", 1),
+        ((reject(FORBIDDEN), reject(RejectionCause(type="Status 400", text="cannot decode"))), "Newly rejected - cannot decode", 1),
         ((REJECTED, ACCEPTED), f"1 object is newly accepted, of 1 object compared. Newly accepted - Was rejected: {REASON}", 0),
         ((REJECTED, ACCEPTED, REJECTED), "From v1.35.0 to v1.36.0, 1 object is newly rejected", 1),
         ((ACCEPTED, REJECTED, REJECTED), "Failed: 1 object newly rejected", 1),
@@ -145,7 +147,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((accept("old"), accept("old")), "differs, of 1 compared. Warnings of both versions - old, in Gauge a", 0),
         ((ACCEPTED, accept(size=3, mode=1)), "no object is newly rejected or differs, of 1 compared. Defaults", 0),
         ((accept(other=1), accept(other=1, size=3)), "now kept - spec.size: 3, in Gauge a (a.yaml:5)", 0),
-        ((ACCEPTED, Answer(status=409)), "of 1 compared. Passed: 1 of 1 object compared;", 0),
+        ((ACCEPTED, ServerAnswer(status=409)), "of 1 compared. Passed: 1 of 1 object compared;", 0),
         ((UNDEFINED, UNDEFINED), "Failed: no object was judged; 0 of 1 object compared; 1 lacks its CRD.", 1),
         ((UNDEFINED,), "could judge no object. Not judged", 1),
         ((ACCEPTED, UNDEFINED), "Newly rejected - no matches for kind", 1),
@@ -211,7 +213,7 @@ def test_a_document_without_metadata_that_no_version_serves_configures_a_tool(ch
 
 def test_a_conflict_names_the_definitions(check):
     files = {"a.yaml": join(write_definition("example.com"), write_definition("example.com", "v2"), gauge())}
-    ambiguous = reject(NO_MATCH, outcome=Outcome.AMBIGUOUS, status=None)
+    ambiguous = reject(NO_MATCH, outcome=RequestOutcome.AMBIGUOUS, status=None)
     code, _, document = check(files, **{"a": (ambiguous,), "gauges.example.com": (ACCEPTED,)})
     assert (code, document["not_judged"][0]["error"].count("(a.yaml:")) == (0, 2)
 
@@ -232,7 +234,7 @@ def test_a_version_without_an_answer_is_never_a_pass(check, command):
 @pytest.mark.parametrize(("is_namespaced", "code"), [(True, 0), (False, 2)])
 def test_a_namespace_needs_an_object_of_its_own(check, is_namespaced, code):
     files = {"a.yaml": join(gauge(), gauge("b, namespace: kube-system"))}
-    assert check(files, "-n shpo", a=(Answer(is_namespaced=is_namespaced),))[0] == code
+    assert check(files, "-n shpo", a=(ServerAnswer(is_namespaced=is_namespaced),))[0] == code
 
 
 def test_leaving_out_every_object_is_invalid_input(check):
@@ -296,7 +298,7 @@ def test_an_empty_rendering_is_no_failure(check):
 
 
 def test_stored_answers_are_read_as_they_were():
-    answers = {"a": accept("old", size=3), "b": REJECTED, "c": UNSERVED, "d": Answer(is_namespaced=False)}
+    answers = {"a": accept("old", size=3), "b": REJECTED, "c": UNSERVED, "d": ServerAnswer(is_namespaced=False)}
     assert parse_answers(format_answers(answers)) == answers
 
 

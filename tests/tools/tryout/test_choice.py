@@ -23,7 +23,7 @@ def choose(**flags):
         ({"real_images": True}, modes.SettlingWatch, ["watch"], True),
         ({"real_images": True, "duration_s": 5}, modes.FixedWatch, ["watch"], True),
         ({"real_images": True, "duration_s": 5, "keep": True}, modes.KeptWatch, ["watch"], True),
-        ({"real_images": True, "keep": True, "find_limit": True}, modes.LimitSearch, ["watch"], True),
+        ({"real_images": True, "keep": True, "find_limit": True}, modes.FindLimit, ["watch"], True),
     ],
 )
 def test_the_flags_select_one_mode(flags, mode, stages, needs_pods):

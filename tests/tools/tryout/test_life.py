@@ -7,7 +7,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.tools.tryout.output import cells, shutdown
-from lab.tools.tryout.output.cells import Measurement
+from lab.tools.tryout.output.cells import MeasuredCell
 from lab.workloads.common.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.history import MOST_CHANGES, History
@@ -143,7 +143,7 @@ def test_the_names_of_the_steps_stage_work(expression):
     ],
 )
 def test_versions_differ_by_more_than_noise(first, second, differs):
-    assert cells.differ([Measurement("", *first), Measurement("", *second)]) == differs
+    assert cells.differ([MeasuredCell("", *first), MeasuredCell("", *second)]) == differs
 
 
 def test_a_container_whose_status_lagged_behind_its_exit_is_not_blamed_for_its_shutdown():

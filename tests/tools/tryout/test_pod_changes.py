@@ -17,12 +17,12 @@ from lab.rules.cgroups import WEIGHT
 from lab.rules.expected import PodTree
 from lab.stages import kernel
 from lab.tools.check.comparing import Comparison
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.tryout import pod_changes, renderings, strict
 from lab.tools.tryout.output import cgroups, opening
-from lab.tools.tryout.output.measured import MeasuredPod, Result
-from lab.tools.tryout.output.table import Line
+from lab.tools.tryout.output.measured import MeasuredPod, VersionResult
+from lab.tools.tryout.output.table import TableLine
 from lab.tools.tryout.pod_changes import Measured, compare_versions
 from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome
 from tests.conftest import ROOT
@@ -54,7 +54,7 @@ def measure(version, *pods, edit=lambda statuses: None, failures=None):
 
 def compare(*runs):
     changes = compare_versions(runs, TITLES, ())
-    verdict = Verdict(versions=[run.reading.cell for run in runs], unanswered=(), results=(), comparisons=())
+    verdict = CheckVerdict(versions=[run.reading.cell for run in runs], unanswered=(), results=(), comparisons=())
     return changes, strict.list_failures(verdict, changes, runs, 0)
 
 
@@ -63,7 +63,7 @@ def test_a_higher_class_is_listed_and_passes(capsys):
     changes, failures = compare(measure("v1.37.1", *pods), measure("v1.36.5", *pods))
     cells = [changes[0].before, changes[0].now]
     servers = Comparison(before=cells[0], now=cells[1], entries=())
-    opening.show(Verdict(versions=cells, unanswered=(), results=(), comparisons=[servers]), changes, Exclusions())
+    opening.show(CheckVerdict(versions=cells, unanswered=(), results=(), comparisons=[servers]), changes, Exclusions())
 
     text = " ".join(capsys.readouterr().out.split())
     assert text.startswith(
@@ -140,7 +140,7 @@ def test_watched_outcomes_differ_in_their_kind_and_not_in_their_timing(monkeypat
     monkeypatch.setattr(Measured, "is_watch", True)
     monkeypatch.setattr(pod_changes, "parse_round", lambda raw: None)
     monkeypatch.setattr(pod_changes, "describe_answer", lambda answer: "its cause")
-    monkeypatch.setattr(pod_changes.Answer, "from_round", lambda *_: next(answers))
+    monkeypatch.setattr(pod_changes.PodAnswer, "from_round", lambda *_: next(answers))
     [changes], _ = compare(*[measure("v1.37.1", "range-pod-absent")] * 2)
 
     assert [entry.effect for entry in changes.entries] == effects
@@ -164,8 +164,8 @@ def test_only_pods_whose_values_differ_have_a_tree(capsys, caplog):
         results = {}
         for number, weight in enumerate(weights):
             observed = PodTree(qos="Burstable", parent="burstable", files={WEIGHT: weight}, branches=())
-            results[f"v1.3{number}.0"] = Result(
-                qos="Burstable", messages=[Line(note)] if note else [], observed=observed
+            results[f"v1.3{number}.0"] = VersionResult(
+                qos="Burstable", messages=[TableLine(note)] if note else [], observed=observed
             )
         return MeasuredPod(title=title, caveats=(), results=results)
 

@@ -7,7 +7,7 @@ from hypothesis import given
 
 from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
-from lab.tools.rules.resource_errors import find_resource_errors
+from lab.tools.admission.resource_errors import find_resource_errors
 from lab.tools.why.advice import apply_changes
 from lab.tools.why.reasons import CLASSES, explain_class
 from tests.helpers.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods

@@ -149,7 +149,7 @@ def test_versions_that_differ_only_in_the_time_watched_share_a_sentence():
     for version, watched in {"v1": pod, "v2": replace(pod, end_s=pod.end_s + 2)}.items():
         watch = Mock(pods={"a": watched}, find_growth=lambda name: {}, list_running=lambda name: {})
         watch.find_thrashing.return_value = None
-        answers[version] = advice.Answer.from_round(watch, "a", Expectations())
+        answers[version] = advice.PodAnswer.from_round(watch, "a", Expectations())
     assert advice.describe("Pod a", answers).startswith("Pod a: init container setup still runs")
 
 

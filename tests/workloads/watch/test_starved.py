@@ -206,5 +206,5 @@ def test_a_shortage_of_memory_is_named_although_the_node_was_starved():
         pods=stage.parse(starve_watch(WATCH)).runs[0], find_growth=lambda name: {}, list_running=lambda name: {}
     )
     watch.find_thrashing.return_value = Thrashing(reread_mib=90, stall_s=1, seconds=10)
-    answer = advice.Answer.from_round(watch, "never-ready-7", Expectations())
+    answer = advice.PodAnswer.from_round(watch, "never-ready-7", Expectations())
     assert "which can cause that, and container app is short of memory" in advice.describe("Pod", {"v1": answer})

@@ -11,7 +11,7 @@ from lab.core.texts import printable
 from lab.manifest.workloads import Object, get_mapping
 from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
-from lab.tools.rules.resource_errors import find_resource_errors
+from lab.tools.admission.resource_errors import find_resource_errors
 from lab.tools.scan import advice
 from lab.tools.scan.cure import PATCH_FLAG
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis

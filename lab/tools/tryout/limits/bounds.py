@@ -12,8 +12,8 @@ from lab.rules.defaults import read_pod
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
-from lab.tools.rules.limit_ranges import describe_constraint, find_violations, read_constraints
-from lab.tools.rules.notation import Notation
+from lab.tools.admission.limit_ranges import describe_constraint, find_violations, read_constraints
+from lab.tools.admission.notation import Notation
 from lab.tools.tryout.limits.choice import NO_LIMIT
 from lab.tools.tryout.limits.resources import Limits, apply_changes, list_changes
 from lab.tools.tryout.limits.trials import Target, read_limit_mib, read_mib

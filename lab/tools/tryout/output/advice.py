@@ -40,7 +40,7 @@ _REMEDIES = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class PodAnswer:
     """The outcome of a workload's pod on one version. ``caveats`` are clauses about its memory and CPU."""
 
     watch: Round
@@ -49,7 +49,7 @@ class Answer:
     caveats: Sequence[str]
 
     @classmethod
-    def from_round(cls, watch: Round, name: str, expected: Expectations) -> Answer:
+    def from_round(cls, watch: Round, name: str, expected: Expectations) -> PodAnswer:
         """Judge a pod."""
         assessment = decide(watch.pods[name], expected)
         caveats = [*_iter_memory_caveats(watch, name, assessment), *_iter_throttling_caveats(watch.pods[name])]
@@ -67,7 +67,7 @@ class Answer:
         return any(remarks) or bool(list_low_requests(self.watch, self.name))
 
 
-def choose_style(answers: Sequence[Answer]) -> str:
+def choose_style(answers: Sequence[PodAnswer]) -> str:
     """Return the colour of a workload's line, given its answer on each version."""
     if any(answer.assessment.outcome < Outcome.UNKNOWN for answer in answers):
         return "bold red"
@@ -75,13 +75,13 @@ def choose_style(answers: Sequence[Answer]) -> str:
     return "green" if is_clear else "yellow"
 
 
-def rank(answers: Sequence[Answer]) -> tuple[Outcome, bool]:
+def rank(answers: Sequence[PodAnswer]) -> tuple[Outcome, bool]:
     """Return a sort key that puts bad news first, and otherwise keeps the order of the input."""
     outcome = min(Outcome.READY, *(answer.assessment.outcome for answer in answers))
     return outcome, not any(answer.is_qualified for answer in answers)
 
 
-def describe(title: str, answers: Mapping[str, Answer]) -> str:
+def describe(title: str, answers: Mapping[str, PodAnswer]) -> str:
     """Return the paragraph about a workload. ``answers`` are by version."""
     # Versions that differ only in how long they were watched share the sentence of the newest.
     timeless = {version: describe_answer(_drop_times(answer)) for version, answer in answers.items()}
@@ -103,7 +103,7 @@ def describe(title: str, answers: Mapping[str, Answer]) -> str:
     return " ".join(dict.fromkeys(sentences))
 
 
-def _drop_times(answer: Answer) -> Answer:
+def _drop_times(answer: PodAnswer) -> PodAnswer:
     indications = tuple(replace(indication, elapsed_s=0) for indication in answer.assessment.indications)
     return replace(answer, assessment=replace(answer.assessment, indications=indications, ready_s=0))
 
@@ -120,7 +120,7 @@ def _join_versions(texts: Mapping[str, str]) -> str:
     return "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items() if text)
 
 
-def describe_answer(answer: Answer) -> str:
+def describe_answer(answer: PodAnswer) -> str:
     """Return the outcome of a pod on one version, with its cause."""
     assessment = answer.assessment
     text = describe_outcome(answer.pod, assessment).rstrip(". ")
@@ -174,7 +174,7 @@ def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
     return False
 
 
-def _iter_advice(answer: Answer) -> Iterator[str]:
+def _iter_advice(answer: PodAnswer) -> Iterator[str]:
     indications = (*answer.assessment.indications, *answer.assessment.reservations)
     for indication in indications:
         if indication.starvation:
@@ -203,7 +203,7 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
         yield "Add --find-limit to test whether it levels off."
 
 
-def _iter_oom_advice(answer: Answer, kill: Indication) -> Iterator[str]:
+def _iter_oom_advice(answer: PodAnswer, kill: Indication) -> Iterator[str]:
     yield from _describe_volumes(answer, kill)
     if answer.pod.jvm_kills:
         yield f"That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
@@ -213,7 +213,7 @@ def _iter_oom_advice(answer: Answer, kill: Indication) -> Iterator[str]:
         yield "Add --find-limit to test higher limits."
 
 
-def _describe_volumes(answer: Answer, kill: Indication) -> list[str]:
+def _describe_volumes(answer: PodAnswer, kill: Indication) -> list[str]:
     """Say what the memory-backed volumes held that can count against a limit. The samples miss their last second."""
     volumes = answer.watch.measure_volumes(answer.name)
     usage = answer.pod.usage

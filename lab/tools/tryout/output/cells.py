@@ -49,7 +49,7 @@ _LABELS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Measurement:
+class MeasuredCell:
     """A cell, which is empty if it does not apply. Two differ in their ``exact`` parts, or by more than noise."""
 
     text: str = ""
@@ -57,12 +57,12 @@ class Measurement:
     value: float | None = None
 
     @classmethod
-    def from_text(cls, text: str) -> Measurement:
+    def from_text(cls, text: str) -> MeasuredCell:
         """Return a cell in which any difference counts."""
         return cls(text, text)
 
 
-def differ(cells: Sequence[Measurement]) -> bool:
+def differ(cells: Sequence[MeasuredCell]) -> bool:
     """Return whether the cells of several versions differ. A few seconds, MiB or percent, or a fifth, are noise.
 
     Peaks of 10 and 14 MiB count as equal, and so do 100 and 120 MiB, but not 100 and 130 MiB.
@@ -73,14 +73,14 @@ def differ(cells: Sequence[Measurement]) -> bool:
     return bool(values) and max(values) - min(values) > max(NOISE, max(values) / 5)
 
 
-def build_row(watch: Round, pod_name: str, name: str, assessment: Assessment) -> list[Measurement]:
+def build_row(watch: Round, pod_name: str, name: str, assessment: Assessment) -> list[MeasuredCell]:
     """Return a container's outcome, time to ready, memory, CPU, restarts and shutdown."""
     pod = watch.pods[pod_name]
     container = pod.containers[name]
-    label = Measurement.from_text(_choose_label(pod, name, assessment))
+    label = MeasuredCell.from_text(_choose_label(pod, name, assessment))
     if not container.was_created:
-        return [label, *[Measurement()] * 5]
-    ready = _measure_readiness(pod) if container.kind == REGULAR_CONTAINER else Measurement()
+        return [label, *[MeasuredCell()] * 5]
+    ready = _measure_readiness(pod) if container.kind == REGULAR_CONTAINER else MeasuredCell()
     requests = watch.get_resources(pod_name, name).get("requests", {})
     return [
         label,
@@ -88,7 +88,7 @@ def build_row(watch: Round, pod_name: str, name: str, assessment: Assessment) ->
         _compare_peak(watch.read_usage(pod_name, name)),
         _compare_cpu(container, requests.get("cpu")),
         # A crash loop reaches another count in every run.
-        Measurement(str(container.restarts), bool(container.restarts)),
+        MeasuredCell(str(container.restarts), bool(container.restarts)),
         _measure_stop(pod, name),
     ]
 
@@ -110,50 +110,50 @@ def _choose_label(pod: WatchedPod, name: str, assessment: Assessment) -> str:
     return "completed" if container.has_succeeded else "cannot tell"
 
 
-def _measure_readiness(pod: WatchedPod) -> Measurement:
+def _measure_readiness(pod: WatchedPod) -> MeasuredCell:
     if pod.ready_s is None:
-        return Measurement()
-    return Measurement(f"{pod.ready_s:.0f}s", True, pod.ready_s)
+        return MeasuredCell()
+    return MeasuredCell(f"{pod.ready_s:.0f}s", True, pod.ready_s)
 
 
-def _compare_peak(usage: Usage) -> Measurement:
+def _compare_peak(usage: Usage) -> MeasuredCell:
     limit = f"{usage.limit_mib:g}Mi" if usage.limit_mib else "-"
     if usage.peak_mib is None:
-        return Measurement(f"{NOT_MEASURED}/{limit}", usage.limit_mib)
+        return MeasuredCell(f"{NOT_MEASURED}/{limit}", usage.limit_mib)
     bound = "" if usage.is_exact else "≥"
     unit = "" if usage.limit_mib else "Mi"
     peak = format_size(usage.peak_mib, unit)
-    return Measurement(f"{bound}{peak}/{limit}", usage.limit_mib, usage.peak_mib)
+    return MeasuredCell(f"{bound}{peak}/{limit}", usage.limit_mib, usage.peak_mib)
 
 
-def _compare_cpu(container: WatchedContainer, request: str | None) -> Measurement:
+def _compare_cpu(container: WatchedContainer, request: str | None) -> MeasuredCell:
     requested = f"{float(parse_quantity(request) * 1000):.0f}m" if request else "-"
     used = NOT_MEASURED if container.cores is None else f"{container.cores * 1000:.0f}m"
     percent = None if container.cores is None else 100 * container.cores
-    return Measurement(f"{used}/{requested}", requested, percent)
+    return MeasuredCell(f"{used}/{requested}", requested, percent)
 
 
-def _measure_stop(pod: WatchedPod, name: str) -> Measurement:
+def _measure_stop(pod: WatchedPod, name: str) -> MeasuredCell:
     stop = pod.shutdown.containers.get(name) if pod.shutdown else None
     if pod.shutdown is None or stop is None:
-        return Measurement()
+        return MeasuredCell()
     if stop.end_s is None or stop.exit_code is None or shutdown.is_uncertain(pod.shutdown):
-        return Measurement.from_text(NOT_MEASURED)
+        return MeasuredCell.from_text(NOT_MEASURED)
     if stop.was_killed or stop.is_oom_killed:
-        return Measurement.from_text("killed")
-    return Measurement(f"{stop.end_s:.1f}s", stop.exit_code, stop.end_s)
+        return MeasuredCell.from_text("killed")
+    return MeasuredCell(f"{stop.end_s:.1f}s", stop.exit_code, stop.end_s)
 
 
-def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, Measurement]:
+def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, MeasuredCell]:
     """Return the rows of ``--verbose`` about the whole pod."""
-    ready = Measurement()
+    ready = MeasuredCell()
     if pod.ready_s is not None:
         place = _mark_starvation(pod.slow_start) if pod.ready_s >= NOISE else ""
-        ready = Measurement(f"{pod.ready_s:.0f} s{place}", (True, place), pod.ready_s)
+        ready = MeasuredCell(f"{pod.ready_s:.0f} s{place}", (True, place), pod.ready_s)
     return {
         f"ready after{mark}": ready,
-        f"shutdown{mark}": _measure_shutdown(pod.shutdown) if pod.shutdown else Measurement(),
-        "readiness in shutdown": _measure_lost_readiness(pod.shutdown) if pod.shutdown else Measurement(),
+        f"shutdown{mark}": _measure_shutdown(pod.shutdown) if pod.shutdown else MeasuredCell(),
+        "readiness in shutdown": _measure_lost_readiness(pod.shutdown) if pod.shutdown else MeasuredCell(),
     }
 
 
@@ -163,27 +163,27 @@ def _mark_starvation(starvation: Starvation | None) -> str:
     return ", node starved" if starvation.was_seen else ", load unknown"
 
 
-def _measure_shutdown(end: Shutdown) -> Measurement:
+def _measure_shutdown(end: Shutdown) -> MeasuredCell:
     place = _mark_starvation(end.starvation) if shutdown.is_uncertain(end) else ""
     if not end.has_ended:
-        return Measurement(f"not over after {end.wait_s:.0f} s{place}", (False, place))
+        return MeasuredCell(f"not over after {end.wait_s:.0f} s{place}", (False, place))
     if not end.containers:
-        return Measurement()
+        return MeasuredCell()
     if end.duration_s is None:
-        return Measurement.from_text("not measured")
-    return Measurement(f"{end.duration_s:.1f} s of {end.grace_s} s{place}", (True, place), end.duration_s)
+        return MeasuredCell.from_text("not measured")
+    return MeasuredCell(f"{end.duration_s:.1f} s of {end.grace_s} s{place}", (True, place), end.duration_s)
 
 
-def _measure_lost_readiness(end: Shutdown) -> Measurement:
+def _measure_lost_readiness(end: Shutdown) -> MeasuredCell:
     is_brief = end.has_ended and (end.duration_s or 0) < shutdown.BRIEF_S
     if not end.was_ready or is_brief:
-        return Measurement()
+        return MeasuredCell()
     if end.unready_s is None:
-        return Measurement.from_text("stayed ready")
-    return Measurement(f"lost after {end.unready_s:.0f} s", False, end.unready_s)
+        return MeasuredCell.from_text("stayed ready")
+    return MeasuredCell(f"lost after {end.unready_s:.0f} s", False, end.unready_s)
 
 
-def list_container_details(watch: Round, pod_name: str, name: str, mark: str) -> dict[str, Measurement]:
+def list_container_details(watch: Round, pod_name: str, name: str, mark: str) -> dict[str, MeasuredCell]:
     """Return the rows of ``--verbose`` about a container.
 
     The last exit and the run time are those of its last termination, even if it has restarted since. The throttled
@@ -194,35 +194,35 @@ def list_container_details(watch: Round, pod_name: str, name: str, mark: str) ->
     # The runtime does not always keep the times of an instance, so a missing one is no difference.
     run_time = "" if container.run_s is None else f"{container.run_s:.2f} s"
     cells = {
-        "ready": Measurement.from_text(_READY[container.ready]),
-        "restarts": Measurement.from_text(str(container.restarts)),
-        "causes": Measurement.from_text(format_causes(container)),
-        "last exit": Measurement.from_text(_format_exit(container)),
-        f"run time{mark}": Measurement(run_time, value=container.run_s),
+        "ready": MeasuredCell.from_text(_READY[container.ready]),
+        "restarts": MeasuredCell.from_text(str(container.restarts)),
+        "causes": MeasuredCell.from_text(format_causes(container)),
+        "last exit": MeasuredCell.from_text(_format_exit(container)),
+        f"run time{mark}": MeasuredCell(run_time, value=container.run_s),
         "peak memory": _measure_peak(watch.read_usage(pod_name, name)),
-        "peak of the pod": _measure_peak(pod.usage) if pod.usage.limit_mib else Measurement(),
+        "peak of the pod": _measure_peak(pod.usage) if pod.usage.limit_mib else MeasuredCell(),
         f"throttled periods{mark}": _measure_throttling(container.usage),
-        f"pod throttled{mark}": _measure_throttling(pod.usage) if pod.is_cpu_shared else Measurement(),
-        "exit in shutdown": Measurement.from_text(shutdown.format_stop(pod, name)),
+        f"pod throttled{mark}": _measure_throttling(pod.usage) if pod.is_cpu_shared else MeasuredCell(),
+        "exit in shutdown": MeasuredCell.from_text(shutdown.format_stop(pod, name)),
     }
     if not container.was_created:
-        cells = dict.fromkeys(cells, Measurement())
+        cells = dict.fromkeys(cells, MeasuredCell())
     state = "in its postStart hook" if name == pod.in_hook else container.describe_state()
-    return {"state": Measurement.from_text(state or "not started"), **cells}
+    return {"state": MeasuredCell.from_text(state or "not started"), **cells}
 
 
-def _measure_peak(usage: Usage) -> Measurement:
-    return Measurement(format_memory(usage), (usage.limit_mib, usage.peak_mib is None), usage.peak_mib)
+def _measure_peak(usage: Usage) -> MeasuredCell:
+    return MeasuredCell(format_memory(usage), (usage.limit_mib, usage.peak_mib is None), usage.peak_mib)
 
 
-def _measure_throttling(usage: Usage) -> Measurement:
+def _measure_throttling(usage: Usage) -> MeasuredCell:
     """Show the throttled periods out of all periods, if there is a CPU limit."""
     throttled = usage.throttled_periods
     if throttled is None:
-        return Measurement.from_text("not measured")
+        return MeasuredCell.from_text("not measured")
     if not usage.is_exact:
-        return Measurement(f"at least {throttled}", value=throttled)
-    return Measurement(f"{throttled} of {usage.periods}" if usage.periods else "0", value=throttled)
+        return MeasuredCell(f"at least {throttled}", value=throttled)
+    return MeasuredCell(f"{throttled} of {usage.periods}" if usage.periods else "0", value=throttled)
 
 
 def format_causes(container: WatchedContainer) -> str:

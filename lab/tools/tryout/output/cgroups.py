@@ -17,7 +17,7 @@ from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
 from lab.tools.tryout.output import quotas, substitutions
 from lab.tools.tryout.output.measured import MeasuredPod, read_pods
-from lab.tools.tryout.output.table import Line
+from lab.tools.tryout.output.table import TableLine
 from lab.tools.tryout.pod_changes import PodChanges
 from lab.tools.why.terminal import show_tree
 
@@ -66,7 +66,7 @@ def show_pods(pods: Sequence[MeasuredPod], changes: Sequence[PodChanges]) -> boo
     return has_trees
 
 
-def _show_heading(title: str, notes: Sequence[Line]) -> None:
+def _show_heading(title: str, notes: Sequence[TableLine]) -> None:
     console.show(f"\n{printable(title)}", "bold")
     for note in notes:
         console.show(note.text, note.style)

@@ -18,10 +18,10 @@ from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.terminal import console
 from lab.tools.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
-from lab.tools.tryout.output.advice import Answer
-from lab.tools.tryout.output.cells import Measurement
+from lab.tools.tryout.output.advice import PodAnswer
+from lab.tools.tryout.output.cells import MeasuredCell
 from lab.tools.tryout.output.logs import Log
-from lab.tools.tryout.output.table import Line, format_table
+from lab.tools.tryout.output.table import TableLine, format_table
 from lab.tools.tryout.rounds import Round, parse_round
 from lab.tools.why.terminal import list_caveats
 from lab.workloads.common.timeline import Kind
@@ -42,15 +42,15 @@ class Section:
 
     title: str
     name: str
-    answers: Mapping[str, Answer]
-    remarks: Sequence[Line]
+    answers: Mapping[str, PodAnswer]
+    remarks: Sequence[TableLine]
     logs: Mapping[str, Log]
     """The logs that may explain a failure, by their place."""
 
     @property
-    def paragraph(self) -> Line:
+    def paragraph(self) -> TableLine:
         """Its outcome, and the advice."""
-        return Line(advice.describe(self.title, self.answers), advice.choose_style(list(self.answers.values())))
+        return TableLine(advice.describe(self.title, self.answers), advice.choose_style(list(self.answers.values())))
 
     @property
     def is_brief(self) -> bool:
@@ -72,11 +72,11 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     table = _format_table(sections, mark)
     detailed = [section for section in sections if not section.is_brief]
     brief = " ".join(section.paragraph.text for section in sections if section.is_brief)
-    good_news = _wrap_lines([Line(brief, "green")])
+    good_news = _wrap_lines([TableLine(brief, "green")])
     notes = _wrap_lines(_list_notes(sections, rounds))
     log_rows = _share_rows(detailed, taken=len(table) + len(good_news) + len(notes) + 2)
 
-    _show_lines([Line(""), *table])
+    _show_lines([TableLine(""), *table])
     for section in detailed:
         _show_section(section, runs, mark, log_rows)
     _show_lines(good_news)
@@ -90,7 +90,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     return combine_exit_codes([answer.assessment.exit_code for answer in answers])
 
 
-def _format_table(sections: Sequence[Section], mark: str) -> list[Line]:
+def _format_table(sections: Sequence[Section], mark: str) -> list[TableLine]:
     """Return the table and its footnote or a blank line. Workloads with the same name get their titles."""
     counts = Counter(section.name for section in sections)
     answers = {section.name if counts[section.name] == 1 else section.title: section.answers for section in sections}
@@ -98,8 +98,11 @@ def _format_table(sections: Sequence[Section], mark: str) -> list[Line]:
     if not lines:
         return []
     if not mark:
-        return [*lines, Line("")]
-    return [*lines, *_wrap_lines([Line(f"{mark} {UNREPRESENTATIVE if console.is_verbose() else SLOW_ENGINE}", "dim")])]
+        return [*lines, TableLine("")]
+    return [
+        *lines,
+        *_wrap_lines([TableLine(f"{mark} {UNREPRESENTATIVE if console.is_verbose() else SLOW_ENGINE}", "dim")]),
+    ]
 
 
 def _has_quota_refused_all(workloads: Sequence[Workload], runs: Sequence[Reading]) -> bool:
@@ -112,14 +115,14 @@ def _has_quota_refused_all(workloads: Sequence[Workload], runs: Sequence[Reading
     return True
 
 
-def _show_lines(lines: Sequence[Line]) -> None:
+def _show_lines(lines: Sequence[TableLine]) -> None:
     for line in lines:
         console.show_line(line.text, line.style)
 
 
-def _wrap_lines(lines: Sequence[Line], indent: str = "") -> list[Line]:
+def _wrap_lines(lines: Sequence[TableLine], indent: str = "") -> list[TableLine]:
     width = console.output().width
-    return [Line(text, line.style) for line in lines for text in wrap(printable(line.text), width, indent)]
+    return [TableLine(text, line.style) for line in lines for text in wrap(printable(line.text), width, indent)]
 
 
 def _share_rows(sections: Sequence[Section], taken: int) -> int:
@@ -132,15 +135,15 @@ def _share_rows(sections: Sequence[Section], taken: int) -> int:
 def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], runs: Sequence[Reading]) -> Section:
     name = make_pod_name(workload)
     expected = read_expectations(workload)
-    answers = {version: Answer.from_round(watch, name, expected) for version, watch in rounds.items()}
+    answers = {version: PodAnswer.from_round(watch, name, expected) for version, watch in rounds.items()}
     remarks = []
     for run in runs:
         version = run.cell.version
         texts = _list_remarks(answers[version])
         texts += conditions.list_remarks(workload, read_admissions(run.raw()).get(name))
         remarks += [(version, text) for text in texts]
-    lines = [Line(text, style) for text, style in list_caveats(workload)]
-    lines += [Line(text, "yellow") for text in conditions.group_by_version(remarks, len(runs))]
+    lines = [TableLine(text, style) for text, style in list_caveats(workload)]
+    lines += [TableLine(text, "yellow") for text in conditions.group_by_version(remarks, len(runs))]
     return Section(
         title=title,
         name=workload.name,
@@ -150,7 +153,7 @@ def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], 
     )
 
 
-def _list_remarks(answer: Answer) -> list[str]:
+def _list_remarks(answer: PodAnswer) -> list[str]:
     """What a healthy pod reported during its start is a detail. Its outcome repeats why a pod does not run."""
     pod = answer.pod
     remarks = list(pod.node_sized_variables)
@@ -168,7 +171,7 @@ def _list_remarks(answer: Answer) -> list[str]:
     return remarks
 
 
-def _select_logs(answers: Mapping[str, Answer], runs: Sequence[Reading]) -> dict[str, Log]:
+def _select_logs(answers: Mapping[str, PodAnswer], runs: Sequence[Reading]) -> dict[str, Log]:
     """Return the log of each container that an indication is about, on the last version where that is so."""
     found: dict[str, tuple[str, Log]] = {}
     for run in runs:
@@ -199,7 +202,7 @@ def _show_section(section: Section, runs: Sequence[Reading], mark: str, log_rows
         logs.show_end(place, log, log_rows)
 
 
-def _show_details(answers: Mapping[str, Answer], raws: Mapping[str, Raw], mark: str) -> None:
+def _show_details(answers: Mapping[str, PodAnswer], raws: Mapping[str, Raw], mark: str) -> None:
     """Print a table of the pod, and a table and the log of each container."""
     if not answers:
         return
@@ -217,7 +220,7 @@ def _show_details(answers: Mapping[str, Answer], raws: Mapping[str, Raw], mark: 
         logs.show({f"on {version}": logs.select(item, raws[version]) for version, item in created.items()})
 
 
-def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) -> None:
+def _show_table(title: str, columns: Mapping[str, Mapping[str, MeasuredCell]]) -> None:
     """Print the rows that have a value on some version, and mark those that differ."""
     rows = []
     for key in next(iter(columns.values())):
@@ -229,18 +232,18 @@ def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) ->
         console.show_table([title, *columns, ""], rows)
 
 
-def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> list[Line]:
+def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> list[TableLine]:
     """Return what the answer could not see."""
     *others, last = rounds
     notes = []
     if others:
         text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
-        notes.append(Line(text, "dim"))
+        notes.append(TableLine(text, "dim"))
     good = [section for section in sections if section.answers[last].assessment.is_good]
     idle = [section.title for section in good if rounds[last].list_idle(section.answers[last].name)]
     if idle:
-        notes.append(Line(f"No load was seen, so the peak is a lower bound: {', '.join(idle)}.", "dim"))
-    return [*notes, *(Line(text, "yellow") for text in _describe_starvation(sections, list(rounds)))]
+        notes.append(TableLine(f"No load was seen, so the peak is a lower bound: {', '.join(idle)}.", "dim"))
+    return [*notes, *(TableLine(text, "yellow") for text in _describe_starvation(sections, list(rounds)))]
 
 
 def _describe_starvation(sections: Sequence[Section], versions: Sequence[str]) -> list[str]:
@@ -254,7 +257,7 @@ def _describe_starvation(sections: Sequence[Section], versions: Sequence[str]) -
     return conditions.group_by_version(lines, len(versions))
 
 
-def _iter_starvation(answers: Sequence[Answer]) -> Iterator[tuple[Starvation, str]]:
+def _iter_starvation(answers: Sequence[PodAnswer]) -> Iterator[tuple[Starvation, str]]:
     """Yield the most general first. Starvation during the whole watch also qualifies the pods that are ready."""
     for answer in answers:
         if starvation := answer.pod.starvation:

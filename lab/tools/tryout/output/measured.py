@@ -18,7 +18,7 @@ from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.kernel import StartFailure, read_failures
 from lab.tools.tryout.output import substitutions
-from lab.tools.tryout.output.table import Line
+from lab.tools.tryout.output.table import TableLine
 from lab.tools.why import tree
 from lab.tools.why.computing import explain
 from lab.tools.why.terminal import list_caveats
@@ -26,12 +26,12 @@ from lab.workloads.common.downward_api import find_node_sized_variables
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Result:
+class VersionResult:
     """A pod on one version. It has either a ``failure`` or its trees."""
 
     qos: str | None
     """The class that the dry run gave it."""
-    messages: Sequence[Line]
+    messages: Sequence[TableLine]
     failure: StartFailure | None = None
     observed: PodTree | None = None
     computed: PodTree | None = None
@@ -43,8 +43,8 @@ class MeasuredPod:
     """A pod with its result by version."""
 
     title: str
-    caveats: Sequence[Line]
-    results: Mapping[str, Result]
+    caveats: Sequence[TableLine]
+    results: Mapping[str, VersionResult]
 
     @property
     def trees(self) -> dict[str, PodTree]:
@@ -52,11 +52,11 @@ class MeasuredPod:
         return {version: result.observed for version, result in self.results.items() if result.observed}
 
     @property
-    def notes(self) -> tuple[Line, ...]:
+    def notes(self) -> tuple[TableLine, ...]:
         """Its caveats, warnings and errors. Versions share a line that they have in common."""
         pairs = [(line, version) for version, result in self.results.items() for line in result.messages]
         messages = [
-            Line(f"{' and '.join(versions)}: {printable(line.text)}", line.style)
+            TableLine(f"{' and '.join(versions)}: {printable(line.text)}", line.style)
             for line, versions in group_pairs(pairs).items()
         ]
         return (*self.caveats, *messages)
@@ -89,13 +89,13 @@ def read_pods(
     by_version = {run.cell.version: list(_iter_results(workloads, run)) for run in readings}
     pods = []
     for index, workload in enumerate(workloads):
-        caveats = [Line(text, style) for text, style in list_caveats(workload)]
+        caveats = [TableLine(text, style) for text, style in list_caveats(workload)]
         results = {version: results[index] for version, results in by_version.items()}
         pods.append(MeasuredPod(title=titles[make_pod_name(workload)], caveats=caveats, results=results))
     return pods
 
 
-def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[Result]:
+def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[VersionResult]:
     failures = read_failures(run.raw())
     admissions = read_admissions(run.raw())
     for workload in workloads:
@@ -103,22 +103,28 @@ def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[Resul
         yield _read_result(workload, run, admissions.get(name), failures.get(name))
 
 
-def _read_result(workload: Workload, run: Reading, admission: Admission | None, failure: StartFailure | None) -> Result:
+def _read_result(
+    workload: Workload, run: Reading, admission: Admission | None, failure: StartFailure | None
+) -> VersionResult:
     qos = admission.qos if admission else None
     messages = []
     if admission:
         deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
-        messages += [Line(text, "yellow") for text in admission.remarks + deciding]
+        messages += [TableLine(text, "yellow") for text in admission.remarks + deciding]
     if failure:
         if qos:
-            messages.append(Line(f"admitted as {qos}", "bold"))
-        messages.append(Line(failure.text, "red"))
-        return Result(qos=qos, messages=messages, failure=failure)
+            messages.append(TableLine(f"admitted as {qos}", "bold"))
+        messages.append(TableLine(failure.text, "red"))
+        return VersionResult(qos=qos, messages=messages, failure=failure)
     assert isinstance(run.observation, NodeSnapshot)
     pod = run.observation.pods[make_pod_name(workload)]
     if listed := pod.listed:
-        messages += [Line(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))]
-    return Result(qos=qos, messages=messages, observed=tree.build_observed(pod), computed=_compute_tree(workload, run))
+        messages += [
+            TableLine(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))
+        ]
+    return VersionResult(
+        qos=qos, messages=messages, observed=tree.build_observed(pod), computed=_compute_tree(workload, run)
+    )
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:

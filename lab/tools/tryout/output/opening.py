@@ -16,7 +16,7 @@ from lab.tools.check import output
 from lab.tools.check.closing import name_renderers
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.gap_list import list_gaps
-from lab.tools.check.verdict import Verdict
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.tryout.pod_changes import PodChanges
 
@@ -24,14 +24,14 @@ NOT_RUN = "The lab has not run the pods' own programs and probes: --real-images 
 NOT_WATCHED = "The outcome is that of this watch, without traffic. The pods' shutdown and cgroups were not compared."
 
 
-def announce(verdict: Verdict) -> None:
+def announce(verdict: CheckVerdict) -> None:
     """Say what is known before the nodes have answered."""
     found = summarize(entry for comparison in verdict.comparisons for entry in comparison.entries)
     objects = count(verdict.measure_coverage().compared, "object")
     console.say(f"judged {objects}; so far, {found}" if found and len(verdict.versions) > 1 else f"judged {objects}")
 
 
-def show(verdict: Verdict, pods: Sequence[PodChanges], exclusions: Exclusions, unmeasured: int = 0) -> None:
+def show(verdict: CheckVerdict, pods: Sequence[PodChanges], exclusions: Exclusions, unmeasured: int = 0) -> None:
     """Print one list for each pair of versions, and then what was not judged."""
     by_pair: dict[tuple[Cell | None, Cell], PodChanges] = {(own.before, own.now): own for own in pods}
     for comparison in verdict.comparisons:

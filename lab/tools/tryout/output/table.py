@@ -7,20 +7,20 @@ from typing import NamedTuple
 
 from lab.core.texts import printable
 from lab.tools.tryout.output import cells
-from lab.tools.tryout.output.advice import Answer
+from lab.tools.tryout.output.advice import PodAnswer
 
 GAP = "  "
 LEAST_NAME_WIDTH = len("CONTAINER")
 
 
-class Line(NamedTuple):
+class TableLine(NamedTuple):
     """A row of the terminal."""
 
     text: str
     style: str = ""
 
 
-def format_table(answers: Mapping[str, Mapping[str, Answer]], width: int, mark: str) -> list[Line]:
+def format_table(answers: Mapping[str, Mapping[str, PodAnswer]], width: int, mark: str) -> list[TableLine]:
     """Lay out the answers, which are by workload and version. ``mark`` follows the headings of timings."""
     header = ["CONTAINER", "OUTCOME", f"READY{mark}", "PEAK/LIMIT", f"CPU/REQ{mark}", "RESTARTS", f"SHUTDOWN{mark}"]
     body = [row for name, by_version in answers.items() for row in _list_rows(name, by_version)]
@@ -33,7 +33,7 @@ def format_table(answers: Mapping[str, Mapping[str, Answer]], width: int, mark: 
     return lines
 
 
-def _list_rows(workload: str, answers: Mapping[str, Answer]) -> list[list[str]]:
+def _list_rows(workload: str, answers: Mapping[str, PodAnswer]) -> list[list[str]]:
     """A container has the row of the last version, or one for each if they differ. A rejected pod has none."""
     admitted = {version: answer for version, answer in answers.items() if answer.pod.qos}
     if not admitted:
@@ -53,12 +53,12 @@ def _list_rows(workload: str, answers: Mapping[str, Answer]) -> list[list[str]]:
     return rows
 
 
-def _format_row(texts: Sequence[str], widths: Sequence[int], style: str) -> list[Line]:
+def _format_row(texts: Sequence[str], widths: Sequence[int], style: str) -> list[TableLine]:
     """A name that is too long gets a line of its own."""
     name, *others = texts
     lines = []
     if len(name) > widths[0]:
-        lines.append(Line(name, style))
+        lines.append(TableLine(name, style))
         name = ""
     padded = [text.ljust(width) for text, width in zip([name, *others], widths, strict=True)]
-    return [*lines, Line(GAP.join(padded).rstrip(), style)]
+    return [*lines, TableLine(GAP.join(padded).rstrip(), style)]

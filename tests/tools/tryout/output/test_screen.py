@@ -49,7 +49,7 @@ def describe_container(container):
     """Return the paragraph about a pod that has only this container."""
     name = make_pod_name(WORKLOADS["tools"])
     pod = replace(read_pod("tools"), containers={"app": container}, usage=Usage())
-    answer = advice.Answer.from_round(replace(WATCH, pods={name: pod}), name, Expectations())
+    answer = advice.PodAnswer.from_round(replace(WATCH, pods={name: pod}), name, Expectations())
     return advice.describe("Pod", {"v1": answer})
 
 

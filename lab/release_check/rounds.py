@@ -19,19 +19,19 @@ from pathlib import Path
 
 from lab.core.formatting import count
 from lab.core.model import EXIT_OK, Cell, LabError
+from lab.release_check import changes
+from lab.release_check.changes import Findings
+from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment
+from lab.release_check.pairs import Pair
+from lab.release_check.running import JobRunner
 from lab.terminal import console
-from lab.upgrade import changes
-from lab.upgrade.changes import Findings
-from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment
-from lab.upgrade.pairs import Pair
-from lab.upgrade.running import Runner
 
 
 class Rounds:
     """``started`` has the jobs that ran, and ``unavailable`` the earlier releases whose binaries cannot be had."""
 
     def __init__(self) -> None:
-        self.runner = Runner()
+        self.runner = JobRunner()
         self.started: list[Job] = []
         self.unavailable: list[Skipped] = []
         self._tried: dict[tuple[Path, Cell, Path | None], set[str]] = {}

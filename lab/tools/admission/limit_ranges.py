@@ -16,7 +16,7 @@ from lab.rules.defaults import (
     parse_resource_list,
 )
 from lab.rules.qos import Behaviour
-from lab.tools.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
+from lab.tools.admission.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
 
 
 class Constraint(NamedTuple):

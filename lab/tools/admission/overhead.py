@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from lab.manifest.workloads import Object
 from lab.rules.defaults import parse_resource_list, require_mapping
-from lab.tools.rules.notation import get_name
+from lab.tools.admission.notation import get_name
 
 
 def find_runtime_class(spec: Object, runtime_classes: Sequence[Object]) -> Object | None:

@@ -8,19 +8,19 @@ from dataclasses import replace
 
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
+from lab.release_check import changes
+from lab.release_check.changes import Findings
+from lab.release_check.claims import ComparedClaim, Measured
+from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment
+from lab.release_check.pairs import Pair
+from lab.release_check.running import locate_log
 from lab.report.changes import shared_cores
-from lab.report.changes.entries import Entry, list_entries
+from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, lay_out, summarize
 from lab.report.diff_text import name_values
 from lab.results.choice import choose, explain_other_inputs
 from lab.terminal import console
 from lab.terminal.outline import show_lines
-from lab.upgrade import changes
-from lab.upgrade.changes import Findings
-from lab.upgrade.claims import ComparedClaim, Measured
-from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment
-from lab.upgrade.pairs import Pair
-from lab.upgrade.running import locate_log
 
 NOT_MEASURED = "not measured"
 
@@ -118,7 +118,7 @@ def _list_unlisted(findings: Findings) -> list[str]:
     return sentences
 
 
-def _write_heading(before: str, now: str, entries: Sequence[Entry], findings: Findings) -> str:
+def _write_heading(before: str, now: str, entries: Sequence[ChangeEntry], findings: Findings) -> str:
     compared = f"{count(len(findings.compared), 'compared value')} and {count(findings.answers, 'whole answer')}"
     if changed := summarize(entries):
         result = f"{changed}. Repetitions confirmed that"

@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.core.version import RELEASE, Version, rank_version
 from lab.kubernetes.releases import KNOWN
-from lab.upgrade.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
+from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
 
 REPETITIONS = Path("build/experiments/repetitions")
 """Among an experiment's own results, a repetition would replace the attempt that it checks, and its verdicts."""

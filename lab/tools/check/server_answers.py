@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 
 from lab.core.model import JSON
-from lab.kubernetes.replies import Cause
+from lab.kubernetes.replies import RejectionCause
 from lab.kubernetes.responses import WARNING_PREFIX
 from lab.manifest.workloads import get_mapping
 
@@ -16,7 +16,7 @@ NOT_SERVED = "Not served"
 """The type of the cause for an API version that a server does not have."""
 
 
-class Outcome(enum.StrEnum):
+class RequestOutcome(enum.StrEnum):
     """How far an object has come."""
 
     JUDGED = "judged"
@@ -33,12 +33,12 @@ class Outcome(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class ServerAnswer:
     """``causes`` are why kubectl would fail. With only unknown fields among them, the object is still ``stored``."""
 
-    outcome: Outcome = Outcome.JUDGED
+    outcome: RequestOutcome = RequestOutcome.JUDGED
     status: int | None = None
-    causes: tuple[Cause, ...] = ()
+    causes: tuple[RejectionCause, ...] = ()
     warnings: tuple[str, ...] = ()
     stored: JSON = field(default_factory=dict, repr=False)
     """Empty for a Secret, and for an object that exists in every cluster."""
@@ -51,7 +51,7 @@ class Answer:
         return str(qos) if qos and self.stored.get("kind") == "Pod" else None
 
 
-def format_answers(answers: Mapping[str, Answer]) -> str:
+def format_answers(answers: Mapping[str, ServerAnswer]) -> str:
     """Return a line for each answer. It has the keys of the dry-run stage, and more."""
     lines = []
     for key, answer in answers.items():
@@ -72,14 +72,14 @@ def format_answers(answers: Mapping[str, Answer]) -> str:
     return "".join(lines)
 
 
-def parse_answers(text: str) -> dict[str, Answer]:
+def parse_answers(text: str) -> dict[str, ServerAnswer]:
     """Return the answers that :func:`format_answers` has written, by their keys."""
     answers = {}
     for record in map(json.loads, text.splitlines()):
-        answers[record["pod"]] = Answer(
-            outcome=Outcome(record["result"]),
+        answers[record["pod"]] = ServerAnswer(
+            outcome=RequestOutcome(record["result"]),
             status=record["status"],
-            causes=tuple(Cause(**cause) for cause in record.get("causes", ())),
+            causes=tuple(RejectionCause(**cause) for cause in record.get("causes", ())),
             warnings=tuple(record.get("warnings", ())),
             stored=json.loads(record["stdout"] or "{}"),
             is_namespaced=record.get("namespaced", True),

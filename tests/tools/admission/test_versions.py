@@ -5,8 +5,8 @@ import json
 import pytest
 
 from lab.cli.main import main
+from lab.tools.admission.versions import LAST_CHECKED
 from lab.tools.cluster.client import ClusterReader
-from lab.tools.rules.versions import LAST_CHECKED
 
 NEWER = f"1.{LAST_CHECKED + 1}"
 ADVICE = f"lab try FILE --versions {NEWER}"

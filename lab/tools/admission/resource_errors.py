@@ -12,8 +12,8 @@ from lab.rules.defaults import COMPUTE, HUGE_PAGES, PodResources, Requirements, 
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_quantity
 from lab.rules.validation import CONTAINER_LISTS
-from lab.tools.rules.limit_ranges import find_violations, read_constraints
-from lab.tools.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, iter_titled, iter_written
+from lab.tools.admission.limit_ranges import find_violations, read_constraints
+from lab.tools.admission.notation import POD_LEVEL_BLOCK, Notation, format_resource, iter_titled, iter_written
 
 
 def find_resource_errors(

@@ -10,13 +10,13 @@ from lab.claims import language
 from lab.claims.language import Claim
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
+from lab.release_check.jobs import Job
 from lab.results.choice import choose
 from lab.results.contrast import Contrast, contrast, list_doubts
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.results.store import Attempt
-from lab.upgrade.jobs import Job
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,14 +17,14 @@ from pathlib import Path
 
 from lab.answers.differences import Timing
 from lab.answers.paths import ABSENT
+from lab.release_check.jobs import Job, name_experiment, withholds_values
+from lab.release_check.pairs import Pair
 from lab.report import diff
 from lab.report.published import Key
 from lab.report.quantities import Quantity, add_measurement
 from lab.report.sides import build_attempt_side
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
-from lab.upgrade.jobs import Job, name_experiment, withholds_values
-from lab.upgrade.pairs import Pair
 
 MEASUREMENTS = 5
 """How often a value other than a setting must differ. A fair coin differs in the same way once in 8 pairs of two
@@ -32,7 +32,7 @@ measurements, and once in 512 pairs of five. The shipped experiments have about 
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class ReleaseChange:
     """A value or a path in the answers that differs from the earlier release. ``attempt`` is of the new version."""
 
     pair: Pair
@@ -59,7 +59,7 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class UnansweredStage:
     """A stage of an experiment whose values have no answer."""
 
     reason: str
@@ -71,22 +71,22 @@ class Gap:
 class Findings:
     """What comparing some pairs found. ``answers`` counts whole answers, and the other numbers count values."""
 
-    changes: list[Change] = field(default_factory=list)
+    changes: list[ReleaseChange] = field(default_factory=list)
     compared: list[Key] = field(default_factory=list)
     answers: int = 0
     unconfirmed: int = 0
     momentary: int = 0
     """The differences in a status that shows one moment. They are not repeated: the stages declare what matters."""
-    not_repeated: list[Change] = field(default_factory=list)
+    not_repeated: list[ReleaseChange] = field(default_factory=list)
     slowed: list[tuple[Pair, Quantity]] = field(default_factory=list)
     """The differences in time that shared cores can explain."""
     one_sided: list[tuple[Job, Quantity]] = field(default_factory=list)
     """The values that only one job has."""
-    gaps: list[Gap] = field(default_factory=list)
+    gaps: list[UnansweredStage] = field(default_factory=list)
 
     def add_gap(self, pair: Pair, stage: str, reason: str) -> None:
         """Record why a stage was not compared."""
-        self.gaps.append(Gap(reason, name_experiment(pair.now.folder), stage))
+        self.gaps.append(UnansweredStage(reason, name_experiment(pair.now.folder), stage))
 
 
 def compare_pair(pair: Pair) -> Findings:
@@ -133,13 +133,13 @@ def _is_momentary(quantity: Quantity) -> bool:
     return quantity.answer is not None and quantity.answer.timing is Timing.MOMENT
 
 
-def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[Change]:
+def _list_changes(pair: Pair, attempt: Reading, result: diff.Diff) -> list[ReleaseChange]:
     changes = []
     for quantity in result.list_changes():
         if not _is_momentary(quantity):
             further = max(1, math.ceil(MEASUREMENTS / len(quantity.b)) - 1)
             needed = 1 if quantity.rule.is_setting else further
-            changes.append(Change(pair=pair, attempt=attempt, quantity=quantity, repetitions_left=needed))
+            changes.append(ReleaseChange(pair=pair, attempt=attempt, quantity=quantity, repetitions_left=needed))
     return changes
 
 

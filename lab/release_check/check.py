@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 from lab.core import model
 from lab.core.model import UsageError
+from lab.release_check import closing
+from lab.release_check.changes import Findings
+from lab.release_check.claims import compare_claims
+from lab.release_check.jobs import SURVEY, Job, Skipped
+from lab.release_check.pairs import Pair, plan_pairs
+from lab.release_check.rounds import Rounds
 from lab.terminal import console
-from lab.upgrade import closing
-from lab.upgrade.changes import Findings
-from lab.upgrade.claims import compare_claims
-from lab.upgrade.jobs import SURVEY, Job, Skipped
-from lab.upgrade.pairs import Pair, plan_pairs
-from lab.upgrade.rounds import Rounds
 
 _LASTING_FAILURES = (model.EXIT_USAGE, model.EXIT_RESULTS, model.EXIT_LEFT_BEHIND, model.EXIT_BUG)
 

@@ -21,8 +21,8 @@ from lab.core.model import (
     combine_exit_codes,
 )
 from lab.core.signals import interrupt_on_signal
+from lab.release_check.jobs import Job, name_experiment
 from lab.terminal import console
-from lab.upgrade.jobs import Job, name_experiment
 
 LOGS = Path("build/experiments")
 POLL_S = 0.5
@@ -55,7 +55,7 @@ def read_last_line(job: Job) -> str:
     return lines[-1] if lines else "starting"
 
 
-class Runner:
+class JobRunner:
     """Runs jobs. ``exit_codes`` has those of each job's processes, by its title."""
 
     def __init__(self) -> None:
