@@ -97,5 +97,5 @@ def start(cache: Path, releases: Releases, cell: Cell) -> Iterator[ApiServer]:
             yield ApiServer(folder, releases, cell)
         finally:
             with uninterrupted(lambda text: None):
-                processes.kill_all(folder)
+                processes.kill_children(folder)
                 shutil.rmtree(folder, ignore_errors=True)

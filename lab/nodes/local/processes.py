@@ -8,8 +8,9 @@ import functools
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from lab.core.model import CleanupError, WaitTimeout
 from lab.nodes.contract import SchedulerTimes
@@ -20,9 +21,6 @@ KILLED_S = 30.0
 HIDDEN_PREFIXES = ("KUBE", "ETCD_")
 """Variables meant for the user's own clusters. etcd, for example, exits if one of them repeats a flag."""
 _PR_SET_PDEATHSIG = 1
-STAT_STATE = 0
-STAT_CPU_TICKS = slice(11, 15)
-"""Positions in the result of :func:`_read_stat`."""
 
 _children: dict[Path, list[subprocess.Popen[bytes]]] = {}
 """Child processes by node folder, kept so that they can be reaped."""
@@ -76,53 +74,58 @@ def kill_all(folder: Path) -> None:
 
     try:
         wait_until("its processes to exit", probe, Deadline.after(KILLED_S), interval_s=0.05)
+    except WaitTimeout as error:
+        raise CleanupError(f"node {folder.name}: {error}") from error
+    kill_children(folder)
+
+
+def kill_children(folder: Path) -> None:
+    """Kill and reap the processes that this one has started for a node."""
+    try:
         for child in _children.pop(folder, []):
+            with contextlib.suppress(ProcessLookupError):
+                if child.poll() is None:
+                    os.killpg(child.pid, signal.SIGKILL)
             child.wait(KILLED_S)
-    except (WaitTimeout, subprocess.TimeoutExpired) as error:
+    except subprocess.TimeoutExpired as error:
         raise CleanupError(f"node {folder.name}: {error}") from error
 
 
 def is_logging_to(folder: Path, log: Path) -> bool:
     """Report whether the process of a node that writes to ``log`` still runs."""
-    for pid in _find_pids(folder):
-        with contextlib.suppress(OSError):
-            if log.samefile(f"/proc/{pid}/fd/1"):
-                return True
-    return False
+    files = _read_all(_find_pids(folder), "open_files")
+    return any(file.fd == 1 and Path(file.path) == log.resolve() for own in files.values() for file in own)
 
 
 def is_any_stopped(folder: Path) -> bool:
     """Report whether a signal has stopped a process that this one started for a node."""
-    for child in tuple(_children.get(folder, ())):
-        # The PID of a process that was reaped may belong to another one.
-        if child.returncode is not None:
-            continue
-        with contextlib.suppress(OSError):
-            if _read_stat(Path(f"/proc/{child.pid}"))[STAT_STATE] == "T":
-                return True
-    return False
+    # The PID of a process that was reaped may belong to another one.
+    pids = [child.pid for child in tuple(_children.get(folder, ())) if child.returncode is None]
+    return "stopped" in _read_all(pids, "status").values()
 
 
 def _find_pids(folder: Path) -> list[int]:
-    marker = os.fsencode(f"{MARK}={folder.resolve()}")
-    pids = []
-    for proc in Path("/proc").glob("[0-9]*"):
-        # The process may have exited or belong to another user. A zombie has no environment.
-        with contextlib.suppress(OSError):
-            variables = (proc / "environ").read_bytes().split(b"\0")
-            if marker in variables:
-                pids.append(int(proc.name))
-    return pids
+    import psutil
+
+    mark = str(folder.resolve())
+    return [pid for pid, variables in _read_all(psutil.pids(), "environ").items() if variables.get(MARK) == mark]
+
+
+def _read_all(pids: Iterable[int], attribute: str) -> dict[int, Any]:
+    """Return an attribute of each process, unless that has exited or belongs to another user."""
+    import psutil
+
+    values = {}
+    for pid in pids:
+        with contextlib.suppress(psutil.Error, OSError):
+            values[pid] = getattr(psutil.Process(pid), attribute)()
+    return values
 
 
 def read_group_cpu_s(leader: int) -> float:
     """Return the CPU seconds used by a process group, including reaped children."""
-    ticks = 0
-    for pid in list_group(leader):
-        with contextlib.suppress(OSError):
-            fields = _read_stat(Path(f"/proc/{pid}"))
-            ticks += sum(map(int, fields[STAT_CPU_TICKS]))
-    return ticks / os.sysconf("SC_CLK_TCK")
+    times = _read_all(list_group(leader), "cpu_times").values()
+    return float(sum(own.user + own.system + own.children_user + own.children_system for own in times))
 
 
 class SchedulerClock:
@@ -146,7 +149,7 @@ class SchedulerClock:
 
 
 def _read_threads_ns(leader: int) -> dict[str, tuple[int, int]]:
-    """Return how long each thread of a process group has run, and waited on a run queue."""
+    """Return how long each thread of a process group has run, and waited on a run queue, which psutil lacks."""
     threads_ns = {}
     for pid in list_group(leader):
         # The process may have exited.
@@ -159,16 +162,11 @@ def _read_threads_ns(leader: int) -> dict[str, tuple[int, int]]:
 
 def list_group(leader: int) -> list[int]:
     """Return the PIDs in a process group."""
+    import psutil
+
     pids = []
-    for proc in Path("/proc").iterdir():
+    for pid in psutil.pids():
         with contextlib.suppress(OSError):
-            if proc.name.isdigit() and os.getpgid(int(proc.name)) == leader:
-                pids.append(int(proc.name))
+            if os.getpgid(pid) == leader:
+                pids.append(pid)
     return pids
-
-
-def _read_stat(proc: Path) -> list[str]:
-    """Return the fields after the PID and the command name, which may contain any character (proc_pid_stat(5))."""
-    stat = (proc / "stat").read_text(errors="replace")
-    _, _, fields = stat.rpartition(")")
-    return fields.split()
