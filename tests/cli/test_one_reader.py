@@ -1,0 +1,90 @@
+"""`lab check`, `lab try`, `lab why` and `lab scan` give one account of a folder."""
+
+import json
+import shutil
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import NodeError
+from lab.tools.check.server_answers import ServerAnswer
+from lab.tools.check.servers import Servers
+from lab.tools.tryout import run
+from tests.cli.test_render import needs_helm, needs_kubectl
+from tests.helpers.captures import ROOT
+from tests.tools.check.fakes import build_exchange
+from tests.tools.check.samples import write_chart, write_deployment, write_files, write_object
+
+pytestmark = [needs_helm, needs_kubectl]
+
+
+@pytest.fixture
+def ask(node, tmp_path, monkeypatch, capfd):
+    """Return a function that gives the document of a command, and the pods for its node. A LimitRange decides a class."""
+    pods = []
+
+    def answer(entry):
+        qos = "Guaranteed" if entry.scope.limit_ranges else "Burstable"
+        return ServerAnswer(status=201, stored={"kind": entry.obj["kind"], "status": {"qosClass": qos}})
+
+    def record(plan, lab, on_kept):
+        pods.extend(lab.experiment.pods)
+        raise NodeError("no node")
+
+    def ask_command(line):
+        main([*line.split(), "--json"])
+        return json.loads(capfd.readouterr().out), pods
+
+    monkeypatch.chdir(shutil.copytree(ROOT / "tests/data/check/one-folder", tmp_path / "input"))
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setattr(run, "run_plan", record)
+    monkeypatch.setattr(Servers, "find_kubectl", lambda self, cells: "kubectl")
+    monkeypatch.setattr(
+        Servers,
+        "_ask_together",
+        lambda self, cells, source: {cell: build_exchange(source, cell, answer) for cell in cells},
+    )
+    return ask_command
+
+
+def test_all_commands_name_the_same_parts_with_the_same_errors(ask):
+    write_files(write_chart("broken", a='{{ fail "no host" }}'))
+    write_files(
+        {
+            "far/kustomization.yaml": "resources: [https://git.example/a]",
+            "lost/kustomization.yaml": "resources: [a.yaml]",
+        }
+    )
+    lines = {
+        "check .": "not_judged",
+        "try . --render": "not_judged",
+        "why . --render": "unexplained",
+        "scan . --render": "not_evaluated",
+    }
+    first, *others = ({part["file"]: part["error"] for part in ask(line)[0][key]} for line, key in lines.items())
+
+    assert first.keys() == {"broken", "far", "lost"}
+    assert others == [first] * 3
+
+
+def test_each_pod_has_the_answer_about_its_own_object(ask):
+    document, _ = ask("try . --render")
+    assert {pod["file"]: pod["classes"]["v1.37.1"] for pod in document["not_measured"]} == {
+        "chart/templates/api.yaml": "Burstable",
+        "dev/kustomization.yaml": "Guaranteed",
+        "prod/kustomization.yaml": "Burstable",
+        "worker/kustomization.yaml": "Burstable",
+    }
+
+
+def test_a_pod_with_a_generated_name_has_the_answer_of_each_version(ask):
+    write_files(write_chart(a=write_deployment("web{{ randNumeric 9 }}")))
+    [pod] = ask("try app --render")[0]["not_measured"]
+    assert len(pod["classes"]) == 2
+
+
+def test_the_pods_of_a_chart_are_numbered_in_the_order_of_helm(ask):
+    spec = "spec: {containers: [{name: a, image: a}]}"
+    hook = write_object("Pod", "hook, annotations: {helm.sh/hook: test}", rest=spec)
+    write_files(write_chart(a=hook, b=write_deployment(), c=write_object("Pod", "plain", rest=spec)))
+    assert ask("try app --render")[1] == ["plain-1", "web-2", "hook-3"]
