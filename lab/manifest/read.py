@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from lab.core.texts import printable
+from lab.core.texts import printable, read_if_possible
 from lab.manifest.descriptions import explain_description
 from lab.manifest.json_values import read_json, replace_lone_surrogates
 from lab.manifest.yaml_values import Element, Position, get_item_kind, read_positions, read_values
@@ -189,6 +189,11 @@ def read(
                     yield item
             elif whole.strict:
                 yield Problem(file, document.first, "not a Kubernetes object: it has no kind")
+
+
+def read_objects(path: str) -> list[Item]:
+    """Return those objects of a file that can be read."""
+    return [item for item in read(read_if_possible(path), path) if isinstance(item, Item)]
 
 
 def _split_documents(whole: SourceText) -> Iterator[SourceText]:

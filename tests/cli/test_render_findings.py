@@ -16,6 +16,7 @@ from lab.nodes.host import Deadline, wait_until
 from lab.tools.common import programs
 from lab.tools.tryout import planning, steps
 from lab.tools.tryout.judged import Judged
+from lab.tools.tryout.reading import find_pods
 from lab.tools.why import table
 from lab.tools.why.inventory import Explainer
 from lab.tools.why.selection import select_from_files
@@ -159,7 +160,9 @@ def test_a_chart_is_rendered_for_the_versions_in_question(calls, monkeypatch):
     assert [answer["class"] for answer in old["answers"] + new["answers"]] == ["Burstable", "BestEffort"]
     assert new["warnings"] == ["the chart renders it like this only for Kubernetes 1.36"]
     calls.unlink()
-    monkeypatch.setattr(steps, "_check_first", lambda *_: ({}, 0))
+    monkeypatch.setattr(
+        steps, "_check_first", lambda trial, reader, parts, *_: (find_pods(trial, reader, parts, {}), 0)
+    )
     run("try . --render --versions v1.35.4,1.37")
     assert sorted(word for word in calls.read_text().split() if "kube" in word) == [
         "--kube-version=1.35.4",
@@ -352,7 +355,7 @@ def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatc
     monkeypatch.setattr(programs._Runner, "_finish", signal_and_finish)
     with pytest.raises(Interrupted):
         programs.run_all([["helm"]])
-    assert finished.result(timeout=60).error == f"helm exited with {-signal.SIGKILL}"
+    assert finished.result(timeout=60).error == f"helm was killed by signal {signal.SIGKILL:d}"
 
 
 def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypatch):
@@ -368,7 +371,8 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     def plan_group(trial, cells, workloads, counted, folder):
         return record(workloads, [cell.minor for cell in cells])
 
-    def plan_pods(trial, source, folders, on_kept):
+    def plan_pods(trial, reader, parts, folders, on_kept):
+        source = find_pods(trial, reader, parts, {})
         return {}, sum(planning.plan_pods(trial, source.workloads, Judged((), {}), folders).groups)
 
     monkeypatch.setattr(steps, "_check_first", plan_pods)

@@ -14,14 +14,14 @@ For example, this attempt of the ``class`` stage ran on a local node with two CP
 The user edits the pod. That is another experiment, and the summary refuses to mix the two:
 
 >>> compare_with({"manifest/web": "a8e2"})
-Difference(inputs=('manifest/web',), environment=(), setup=(), release=())
+IdentityDifference(inputs=('manifest/web',), environment=(), setup=(), release=())
 
 The user takes a larger node, or a release of the lab changes a node script. Each gets a table of its own:
 
 >>> compare_with({}, vcpus="4")
-Difference(inputs=(), environment=('vcpus',), setup=(), release=())
+IdentityDifference(inputs=(), environment=('vcpus',), setup=(), release=())
 >>> compare_with({"script/pod_cgroups.py": "1c13"})
-Difference(inputs=(), environment=(), setup=(), release=('script/pod_cgroups.py',))
+IdentityDifference(inputs=(), environment=(), setup=(), release=('script/pod_cgroups.py',))
 
 A *setting*, such as the list of a stage's pods, is also an input of the user:
 
@@ -33,7 +33,7 @@ know it:
 
 >>> old = identify_plan(Stamp(inputs={"manifest/web": "63cb", "script/pod_cgroups.py": "f339"}), {"vcpus": "2"})
 >>> compare(old, attempt)
-Difference(inputs=(), environment=(), setup=(), release=())
+IdentityDifference(inputs=(), environment=(), setup=(), release=())
 
 A manifest's digest also changes if a release renders the same file differently. :func:`.stored.identify` recognizes
 that the file is unchanged, so :func:`compare` lists the manifest under ``release`` and not under ``inputs``.

@@ -87,11 +87,6 @@ class ToolResult(NamedTuple):
         """Return the result of a tool for which the lab could not prepare the files."""
         return cls(error=explain_os_error(error), fault=_find_fault(0, str(error)))
 
-    @property
-    def has_run(self) -> bool:
-        """Whether the tool is installed."""
-        return self.fault is not Fault.MISSING
-
 
 class ToolFailure(NodeError):
     """A step that prepares the input of a tool has failed."""

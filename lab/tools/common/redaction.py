@@ -95,7 +95,7 @@ class _Values:
             self._pairs.update(pairwise(words))
             # Around a character of another encoding, the pairs of the error are not those of the text.
             if len(words) == 1 or "\ufffd" in value:
-                self._whole.update(words)
+                self._whole.update(word for word in words if len(word) > 2)
 
     def find(self, tokens: Sequence[str]) -> set[int]:
         """Return the indices of the tokens that may have a value."""

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import os
 import re
-from contextlib import suppress
 from pathlib import Path
 
-from lab.core.texts import UnreadableText, read_text
-from lab.manifest.read import Item, read
+from lab.manifest.read import read_objects
 
 CHART_FILE = "Chart.yaml"
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
@@ -33,15 +31,11 @@ def _is_chart(folder: Path) -> bool:
 
 def list_helm_flags(chart: str) -> list[str] | None:
     """Return the flags that ``helm template`` needs; None for a library chart, which creates nothing."""
-    with suppress(UnreadableText):
-        text = read_text(os.path.join(chart, CHART_FILE))
-        for item in read(text, chart):
-            if not isinstance(item, Item):
-                continue
-            if item.value.get("type") == "library":
-                return None
-            if item.value.get("dependencies"):
-                return ["--dependency-update"]
+    for item in read_objects(os.path.join(chart, CHART_FILE)):
+        if item.value.get("type") == "library":
+            return None
+        if item.value.get("dependencies"):
+            return ["--dependency-update"]
     # Charts of apiVersion v1 list their dependencies in a file of their own.
     return ["--dependency-update"] if os.path.isfile(os.path.join(chart, "requirements.yaml")) else []
 
@@ -70,9 +64,7 @@ def list_other_values(chart: str) -> list[str]:
 
 
 def _read_keys(file: str) -> set[str]:
-    with suppress(UnreadableText):
-        return {key for item in read(read_text(file), file) if isinstance(item, Item) for key in item.value}
-    return set()
+    return {key for item in read_objects(file) for key in item.value}
 
 
 def is_values_file(file: str) -> bool:

@@ -41,7 +41,7 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
 
 
 def _require_no_fault(result: programs.ToolResult) -> None:
-    if result.fault and result.has_run:
+    if result.fault and result.fault is not programs.Fault.MISSING:
         raise programs.ToolFailure(result)
 
 

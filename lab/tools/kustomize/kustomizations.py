@@ -11,12 +11,11 @@ import re
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from lab.core.texts import UnreadableText, read_text
-from lab.manifest.read import Item, format_argument, identify_file, is_special_file, read
+from lab.core.texts import read_if_possible
+from lab.manifest.read import Item, format_argument, identify_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -271,7 +270,7 @@ def _load(folder: str) -> Kustomization | None:
     if name is None:
         return None
     file = os.path.join(folder, name)
-    objects = _read_objects(file)
+    objects = _parse_objects(read_if_possible(file))
     # Flux has an unrelated kind of the same name.
     if not objects or "fluxcd.io" in str(objects[0].get("apiVersion")):
         return None
@@ -353,7 +352,7 @@ class _Loader:
         path = self._resolve(source)
         if os.path.isfile(path):
             self._entry.parts.add(path)
-            objects = _read_objects(path)
+            objects = _parse_objects(read_if_possible(path))
         else:
             objects = _parse_objects(str(source))
         return objects or [{"$patch": None}]
@@ -394,14 +393,6 @@ def _find_replaced(replacements: Iterable[Object]) -> Iterator[PatchTarget]:
 
 def _read_target(target: Object) -> PatchTarget:
     return PatchTarget(kind=str(target.get("kind") or ""), name=str(target.get("name") or ""))
-
-
-def _read_objects(file: str) -> list[Object]:
-    if is_special_file(file):
-        return []
-    with suppress(UnreadableText):
-        return _parse_objects(read_text(file))
-    return []
 
 
 def _parse_objects(text: str) -> list[Object]:

@@ -130,12 +130,8 @@ class PodFinder:
         command = self.recorder.format_rendering(unit.root, "--values=VALUES.yaml")
         for entry in accounting.describe(templates, unit.by_source, excluded, command):
             # The input may be only a part of the chart.
-            if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+            if self.listing.has(entry.file) or self.listing.has(os.path.join(unit.root, charts.CHART_FILE)):
                 self.recorder.add(entry)
-
-    def is_listed(self, file: str) -> bool:
-        """Return whether a file is a part of the input."""
-        return identify_file(file) in self.listing.files
 
     def _skip_sources(self) -> None:
         """A GitRepository of Flux may come after the objects that refer to it."""

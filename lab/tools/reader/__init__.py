@@ -16,6 +16,6 @@ For this folder::
 * from ``open``: the text of ``edge.yaml``, and for ``old.tgz`` an ``Unjudged`` that says why it has none.
 
 With ``is_exhaustive``, it also builds ``base`` and renders ``values-prod.yaml``, and each object has a key such as
-``deploy/prod/kustomization.yaml: Deployment shop/web 1``. :func:`.file_parts.read_parts` returns all objects.
+``deploy/prod/kustomization.yaml: apps/Deployment shop/web 1``. :func:`.file_parts.read_parts` returns all objects.
 :mod:`lab.tools.pods` finds the workloads in the same texts, one at a time, because an export can have a gigabyte.
 """

@@ -7,9 +7,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from lab.core.formatting import group_pairs
-from lab.core.texts import read_if_possible
-from lab.manifest.read import Item, identify_file, read
+from lab.manifest.read import Item, identify_file, read_objects
 from lab.manifest.workloads import Object, get_name, get_namespace
 from lab.tools.common.gaps import KUSTOMIZATION, Gap, Unjudged
 from lab.tools.kustomize.kustomizations import NAMES
@@ -31,7 +29,7 @@ class Builds:
     def __init__(self, reader: InputReader) -> None:
         self._reader = reader
         self._all = sorted(reader.builds, key=lambda build: build.folder)
-        self._read_objects = functools.cache(_read_objects)
+        self._read_objects = functools.cache(read_objects)
         self.built = [build for build in self._all if build.documents]
         self.resources = _identify(build.references.resources for build in self._all)
         self.data = _identify(build.references.data for build in self._all) - self.resources
@@ -75,16 +73,15 @@ class Builds:
             settings=tuple(build.name_file(file) for file in sorted(references.files - references.resources)),
         )
         role = Role.BASE if any(other.includes(build) for other in self.built) else Role.DEPLOYED
-        origins = [(own.origin or self._search_origin(own.text, build), own.text) for own in build.documents]
-        for path, texts in group_pairs(origins).items():
-            file = build.name_file(path) if path else build.file
-            if self._reader.is_excluded(path, build):
-                continue
-            documents = [document for text in texts for document in read_rendered(text, file)]
-            for part in list_parts(add_keys(documents, build.file), unit, role, self._reader.selection.namespace):
-                if isinstance(part, ObjectPart):
-                    part = replace(part, written=_find_written(part, self._read_objects(path)))
-                yield part
+        documents = []
+        for text, origin in build.documents:
+            path = origin or self._search_origin(text, build)
+            if not self._reader.is_excluded(path, build):
+                documents += read_rendered(text, build.name_file(path) if path else build.file)
+        for part in list_parts(add_keys(documents, build.file), unit, role, self._reader.selection.namespace):
+            if isinstance(part, ObjectPart):
+                part = replace(part, written=_find_written(part, self._read_objects(part.item.file)))
+            yield part
 
     def _search_origin(self, text: str, build: KustomizeBuild) -> str:
         """Return the only resource with an object of this kind and name. A patch can replace all annotations."""
@@ -103,10 +100,6 @@ def _identify(groups: Iterable[Iterable[str]]) -> set[object]:
 def _list_own_resources(build: KustomizeBuild) -> list[str]:
     folder = os.path.realpath(build.folder)
     return [file for file in build.references.resources if os.path.dirname(file) == folder]
-
-
-def _read_objects(path: str) -> list[Item]:
-    return [item for item in read(read_if_possible(path), path) if isinstance(item, Item)]
 
 
 def _find_written(part: ObjectPart, objects: Sequence[Item]) -> Item | None:

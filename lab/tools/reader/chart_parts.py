@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.core.formatting import group_pairs
-from lab.manifest.read import identify_file
 from lab.tools.common.gaps import Unjudged
 from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
@@ -38,8 +37,9 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
             if original.unit != part.unit:
                 parts[index] = replace(part, original=original.key)
             if part.unit.values and part.role is Role.DEPLOYED:
-                changed.add((part.item.file, part.group_kind) if original is part else None)
                 repeated.add(original.key)
+                if original is part:
+                    changed.add((part.item.file, part.group_kind))
     for index, part in enumerate(lists[0]):
         if isinstance(part, ObjectPart) and (part.item.file, part.group_kind) in changed and part.key not in repeated:
             lists[0][index] = replace(part, role=Role.BASE)
@@ -59,7 +59,7 @@ def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterato
     )
     for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
         location = _locate(chart, template)
-        is_read_as_written = template.startswith("crds/") and identify_file(location.file) in selection.listing.files
+        is_read_as_written = template.startswith("crds/") and selection.listing.has(location.file)
         if not (is_read_as_written or is_excluded(location, selection.listing.exclusions)):
             documents = [document for text in texts for document in read_rendered(text, location.name)]
             keyed = add_keys(documents, f"{unit.name}: {template}")

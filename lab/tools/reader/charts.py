@@ -96,11 +96,11 @@ def find_charts(selection: InputSelection, known: Charts) -> FoundCharts:
 def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) -> list[str]:
     """Return the charts to render, and add their files to ``found``.
 
-    If the input is only a subchart, an exhaustive reading renders its parent, whose values it gets.
+    If the input is only a subchart, an exhaustive reading also renders its parent, whose values it gets.
     """
     listing = selection.listing
     paths = [os.path.normpath(path) for path, _ in listing.files.values() if os.path.basename(path) == CHART_FILE]
-    whole = [Path(path).parent for path in paths if not selection.is_exhaustive]
+    whole = [Path(path).parent for path in paths]
     folders = {
         os.path.realpath(own): str(own)
         for own in whole
@@ -115,7 +115,7 @@ def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) 
             found.files.add(key)
         elif not known.is_part(listed.path, folder):
             continue
-        if not os.path.abspath(listed.path).startswith(prefixes):
+        if selection.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
             folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
     applications = [folder for folder in folders.values() if known.list_helm_flags(folder) is not None]
     return [folder for folder in applications if not listing.exclusions.exclude(os.path.join(folder, CHART_FILE))]

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
+from lab.core.texts import format_file_name, is_binary, read_if_possible, read_text
 from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
 from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.fragments import has_sign_of_pods, is_documentation, is_test
@@ -57,10 +56,14 @@ class Listing:
             self._streams[path] = read_text(path)
         return self._streams[path]
 
+    def has(self, file: str) -> bool:
+        """Return whether a file is listed, by any of its names."""
+        return identify_file(file) in self.files
+
     def contains(self, file: str) -> bool:
         """Return whether a file is in the input, even if it is excluded or hidden. The path must have no link."""
         folders = (os.path.join(os.path.realpath(path), "") for path in self.paths)
-        return identify_file(file) in self.files or any(map(file.startswith, folders))
+        return self.has(file) or any(map(file.startswith, folders))
 
     def _add_unentered(self, folder: str) -> None:
         if not is_tool_directory(folder) and not self.exclusions.exclude(folder, is_directory=True):
@@ -108,6 +111,4 @@ def may_create_pods(file: str) -> bool:
         return True
     if is_documentation(file) or is_test(file):
         return False
-    with suppress(UnreadableText):
-        return has_sign_of_pods(read_text(file))
-    return False
+    return has_sign_of_pods(read_if_possible(file))

@@ -57,11 +57,16 @@ def render_all(jobs: Sequence[RenderingJob], selection: InputSelection) -> list[
     calls = [_plan(job, selection) for job in jobs]
     renderings = []
     for job, call, result in zip(jobs, calls, run_templates(calls), strict=True):
-        error = explain_error(result.error, job.chart.chart, job.variant.files) if result.error else ""
+        error = result.error
         gap = _classify(result, job, call) if error else None
         if failure := job.chart.failure:
             error = failure.error
             gap = failure.fault.gap if failure.fault else Gap.CHART_FAILED
+        elif gap is Gap.REMOTE_DEPENDENCY:
+            names = ", ".join(job.chart.chart.list_missing())
+            error = f"found in Chart.yaml, but missing in charts/ directory: {names}"
+        elif error:
+            error = explain_error(error, job.chart.chart, job.variant.files)
         renderings.append(ChartRendering(job=job, call=call, output=result.output, error=error, gap=gap))
     return renderings
 

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_if_possible
-from lab.manifest.read import SUFFIXES, Item, Problem, find_files, identify_file, is_special_file, read
-from lab.manifest.workloads import get_name, get_namespace
+from lab.manifest.read import SUFFIXES, Item, Problem, find_files, is_special_file, read
+from lab.manifest.workloads import get_group, get_name, get_namespace
 from lab.tools.common.fragments import has_sign_of_pods
 from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.known_charts import Charts
@@ -83,10 +83,7 @@ class InputReader:
         for path, _ in self.listing.files.values():
             if path != "-" and (owner := known.find_owner(os.path.normpath(path))):
                 known.list_roots(owner)
-        planned = [KustomizeBuild.plan(folder) for folder in (*known.roots, *known.list_included())]
-        planned = [
-            own for own in planned if not (self.charts.covers(own.file) or self.listing.exclusions.exclude(own.file))
-        ]
+        planned = list(filter(self._is_selected, map(KustomizeBuild.plan, (*known.roots, *known.list_included()))))
         wanted = [build for build in planned if self._should_build(build.folder)]
         if not wanted:
             return planned
@@ -99,6 +96,9 @@ class InputReader:
         built = {build.folder: build for build in program.build_all(wanted)}
         known.replace_roots({folder for folder, build in built.items() if build.documents}, {})
         return [built.get(build.folder, build) for build in planned]
+
+    def _is_selected(self, build: KustomizeBuild) -> bool:
+        return not (self.known_charts.is_template(build.file) or self.listing.exclusions.exclude(build.file))
 
     def _should_build(self, folder: str) -> bool:
         known = self.kustomizations
@@ -150,7 +150,7 @@ class InputReader:
         """Yield each hidden or linked directory with a relevant file that the input does not have by another path."""
         for folder in self.listing.unentered:
             files = find_files(folder, lambda error: None, ANY_SUFFIX)
-            unread = (file for file in files if identify_file(file) not in self.listing.files and is_relevant(file))
+            unread = (file for file in files if not self.listing.has(file) and is_relevant(file))
             if not all(map(self.listing.exclusions.exclude, unread)):
                 yield Unjudged(Gap.NOT_ENTERED, format_file_name(os.path.normpath(folder)), "folder")
 
@@ -161,7 +161,7 @@ def add_keys(documents: Iterable[Item | Problem], source: str) -> Iterator[Item 
     for document in documents:
         if isinstance(document, Item):
             obj = document.value
-            key = f"{source}: {obj.get('kind')} {get_namespace(obj) or ''}/{get_name(obj)}"
+            key = f"{source}: {get_group(obj)}/{obj.get('kind')} {get_namespace(obj) or ''}/{get_name(obj)}"
             occurrences[key] += 1
             document = replace(document, key=f"{key} {occurrences[key]}")
         yield document

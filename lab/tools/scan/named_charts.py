@@ -15,7 +15,7 @@ from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.manifest.read import format_argument
 from lab.tools.common.gaps import CHART, Unjudged
-from lab.tools.common.programs import Access, ToolResult, run_all
+from lab.tools.common.programs import Access, Fault, ToolResult, run_all
 from lab.tools.common.unevaluated import INSTALLATIONS
 from lab.tools.helm import accounting
 from lab.tools.helm import versions as helm
@@ -63,7 +63,7 @@ class NamedChart:
         if is_partial and all("kubeVersion" in error for error in errors):
             return
         message = f"helm cannot render {self._name}: {self.refusal}"
-        if not any(result.has_run for result in results):
+        if all(result.fault is Fault.MISSING for result in results):
             message += f"; render it elsewhere (helm template CHART | lab scan -), or {INSTALLATIONS[CHART]}"
         elif len(minors) > 1 and (is_partial or "kubeVersion" in message):
             message += "; name your version with --cluster-version"

@@ -93,9 +93,9 @@ class RenderedFindings:
         for unit in rendering.list_charts():
             templates = self._finder.charts.open(unit.root)
             excluded = list_excluded(templates, self._finder.exclusions)
-            if not self._finder.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+            if not self._finder.listing.has(os.path.join(unit.root, charts.CHART_FILE)):
                 sources = templates.by_source.items()
-                excluded |= {name for name, entry in sources if not self._finder.is_listed(entry.location.file)}
+                excluded |= {name for name, entry in sources if not self._finder.listing.has(entry.location.file)}
             assert unit.call is not None
             yield OtherValues(templates, unit.call, unit.by_source, excluded), unit.outputs
 

@@ -7,12 +7,10 @@ from dataclasses import dataclass, replace
 
 from lab.manifest.workloads import ACCOUNT
 from lab.tools.common.accounting import show_last_line, show_problems, show_unevaluated, warn_about_unused_patterns
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.gaps import Gap
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import collect_workloads
-from lab.tools.reader.listing import Listing
-from lab.tools.reader.walk import InputReader, InputSelection
+from lab.tools.reader.walk import InputReader
 from lab.tools.tryout import dry_run
 from lab.tools.tryout.request import TryFlags
 
@@ -26,14 +24,10 @@ class Live:
     def run(self, flags: TryFlags) -> int:
         """Print the answer, and return the exit code. Here, -n only selects where the dry run takes place."""
         versions = [f"1.{dry_run.read_minor(self.kubectl_flags)}.0"] if flags.render else []
-        exclusions = Exclusions(flags.exclude, flags.paths)
-        selection = InputSelection(
-            listing=Listing(flags.paths, exclusions), renders=flags.render, downloader=flags.downloader
-        )
-        finder = PodFinder(InputReader(selection), "try", (ACCOUNT, "Namespace"), versions=versions)
+        finder = PodFinder(InputReader(flags.select_input()), "try", (ACCOUNT, "Namespace"), versions=versions)
         workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
         show_problems(finder.problems)
-        warn_about_unused_patterns(exclusions)
+        warn_about_unused_patterns(finder.exclusions)
         if flags.namespace:
             workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
         code = dry_run.dry_run(workloads, self.kubectl_flags, finder.scopes.objects)

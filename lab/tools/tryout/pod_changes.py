@@ -87,7 +87,7 @@ def describe_pod(workload: Workload, title: str) -> Subject:
 def compare_versions(
     runs: Sequence[Measured], titles: Mapping[str, str], known: Sequence[Comparison]
 ) -> list[PodChanges]:
-    """Compare each version with the next. What ``known`` already says about a workload is not repeated for its pod."""
+    """Return the changes between successive versions. Of what is ``known`` about a workload, they repeat its class."""
     ordered = sorted(runs, key=lambda run: rank_version(run.reading.cell.version))
     comparisons = []
     for old, new in pairwise(ordered):
@@ -113,7 +113,7 @@ def _compare_pair(old: Measured, new: Measured, titles: Mapping[str, str], said:
     changed = {row.owner for row in quantities if row.impact < Impact.FIELD}
     unchanged = {name: subject for name, subject in subjects.items() if subject not in changed}
     is_known = {name: name not in unknown and not result.unreadable for name in unchanged}
-    repeated = {_identify(change) for entry in said for change in entry.changes}
+    repeated = {_identify(change) for entry in said if entry.effect is not Effect.CLASS for change in entry.changes}
     return PodChanges(
         before=old.reading.cell,
         now=new.reading.cell,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.model import EXIT_USAGE, Cell, UsageError
 from lab.core.version import Version
@@ -12,14 +12,12 @@ from lab.tools.check.gap_list import describe_unjudged
 from lab.tools.check.results import Exchange
 from lab.tools.check.wording import WORDS
 from lab.tools.common.accounting import show_problems, warn_about_unused_patterns
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.common.gaps import Unjudged
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import place_workloads, require_workloads
 from lab.tools.reader.file_parts import InputParts
-from lab.tools.reader.listing import Listing
 from lab.tools.reader.rendering import ChartRendering
-from lab.tools.reader.walk import InputReader, InputSelection, require_namespace, require_paths
+from lab.tools.reader.walk import InputReader, require_namespace, require_paths
 from lab.tools.tryout.trial import Trial
 from lab.tools.tryout.unmeasured import Unmeasured
 
@@ -48,16 +46,7 @@ def read(trial: Trial) -> InputReader:
     flags = trial.flags
     require_paths(flags.paths)
     require_namespace(flags.namespace or None)
-    listing = Listing(flags.paths, Exclusions(flags.exclude, flags.paths))
-    return InputReader(
-        InputSelection(
-            listing=listing,
-            namespace=flags.namespace,
-            renders=flags.render,
-            is_exhaustive=True,
-            downloader=flags.downloader,
-        )
-    )
+    return InputReader(replace(flags.select_input(), namespace=flags.namespace, is_exhaustive=True))
 
 
 def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges: Mapping[Cell, Exchange]) -> TryInput:

@@ -45,7 +45,7 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     """Print the answer, the values of the pods, and which pods were not measured."""
     runs = [run for ran in results for run in _list_runs(ran)]
     titles = {name: title for ran in results for name, title in choose_titles(ran.group.workloads).items()}
-    changes = compare_versions(runs, titles, classes.drop_all(checked.verdict).comparisons)
+    changes = compare_versions(runs, titles, checked.verdict.comparisons)
     verdict = classes.drop_measured(checked.verdict, changes)
     missing = [*source.unmeasured, *plan.unmeasured, *(pod for ran in results for pod in ran.list_unmeasured())]
 

@@ -7,6 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.reader.listing import Listing
+from lab.tools.reader.walk import InputSelection
+
 if TYPE_CHECKING:
     from lab.experiment import Experiment
     from lab.nodes.contract import Provider
@@ -46,6 +50,11 @@ class TryFlags:
     live: bool = False
     context: str | None = None
     kubeconfig: str | None = None
+
+    def select_input(self) -> InputSelection:
+        """Return the files to read, in all namespaces."""
+        listing = Listing(self.paths, Exclusions(self.exclude, self.paths))
+        return InputSelection(listing=listing, renders=self.render, downloader=self.downloader)
 
 
 class Nodes(Protocol):

@@ -128,6 +128,10 @@ CASES = {
     "a patch that replaces the annotations": Case(
         {"a.yaml": POLICY, "kustomization.yaml": "resources: [a.yaml]\npatches: [{target: {name: office}, patch: '- {op: add, path: /metadata/annotations, value: {a: b}}'}]"}, 1, "office (a.yaml:9)"
     ),
+    "namesakes in one build": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": write_object("NetworkPolicy", "office", "other.example/v3")}, 1, NEWLY_REJECTED),
+    "a subchart that its parent turns off": Case(
+        write_chart(rest="dependencies: [{name: app, version: 1.0.0, condition: db}]", a=SETTINGS) | write_chart("app/charts/app", a=POLICY) | {"app/values.yaml": "db: false"}, 1, NEWLY_REJECTED, f"app/charts/app {BOTH}"
+    ),
     "an excluded base": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "1 of 1 object", f". --exclude /base {BOTH}"),
     "an excluded resource": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS}, 0, "Passed: 1 of 1", f". --exclude a.yaml {BOTH}"),
     "the resource of an unused component": Case({"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED),

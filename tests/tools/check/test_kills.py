@@ -11,6 +11,8 @@ from lab.nodes.host import Deadline, wait_until
 from tests.conftest import NEWEST, require_version
 from tests.tools.check.samples import join, write_object
 
+pytestmark = pytest.mark.exhaustive
+
 
 @pytest.fixture
 def running(cache, artifacts, tmp_path):

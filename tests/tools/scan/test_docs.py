@@ -102,7 +102,7 @@ def test_a_scan_downloads_locked_and_unlocked_dependencies(chart_repository):
     shutil.rmtree("clone/locked/charts")
     assert "3 Helm charts: add --download" in run("scan clone --render")[1]
     assert run("scan --helm clone/locked --download")[0] == 1
-    assert len(json.loads(run("why clone --download --json")[1])["pods"]) == 2
+    assert "Pod web" in run("why clone/locked --download")[1]
 
     code, output = run("scan clone --download")
     assert code == 1

@@ -25,7 +25,7 @@ def release(chart="gitlab-runner", values=None, **spec):
 def is_evaluated(obj, name="runner"):
     context = RunnerContext()
     context.runners += read_runners(SourceText(RUNNER), "input", "ci", [obj])
-    return context.has_evaluated(Unjudged(Gap.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
+    return context.has_evaluated(Unjudged(Gap.RELEASE, "input", line=1, title=f"HelmRelease {name}", namespace="ci"))
 
 
 def test_only_the_release_of_the_runner_is_evaluated():
