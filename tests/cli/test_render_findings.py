@@ -368,7 +368,7 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
         runs.append((versions, len(workloads), web.spec["initContainers"][0].get("restartPolicy")))
         return 0
 
-    def plan_group(trial, cells, workloads, counted, folder):
+    def plan_group(trial, cells, workloads, counted, machine, folder):
         return record(workloads, [cell.minor for cell in cells])
 
     def plan_pods(trial, reader, parts, folders, on_kept):
