@@ -20,7 +20,7 @@ HIDDEN = "…"
 _NOTE = " (values hidden)"
 _MAX_LENGTH = 400
 _CREDENTIALS = re.compile(r"(?<=://)\S*@")
-_PARAMETER = re.compile(r"([?&](?!ref=|version=)[\w-]+=)[^\s&\"']+")
+_PARAMETER = re.compile(r"([?&](?!ref=|version=|timeout=)[\w-]+=)[^\s&\"']+")
 _PASSWORD = re.compile(r"://[^\s:/]*:(\S+)@")
 _STRUCTURE = re.compile(r"(?:\{(?!\})|(?<![.\w])\[(?!\])|map\[).*[\]}]")
 _WORD = re.compile(r"[^\W_]+(?:\.[^\W_]+)*")
@@ -72,7 +72,7 @@ def hide_passwords(error: str, addresses: Iterable[str]) -> str:
 
 
 def _is_place(token: str, names: Collection[str]) -> bool:
-    match = _PLACE.fullmatch(token)
+    match = _PLACE.fullmatch(token.partition("?")[0] if "://" in token else token)
     if match is None:
         return False
     is_template = "/templates/" in token or _FIELD.fullmatch(token) is not None

@@ -34,6 +34,8 @@ _FILE_SUFFIXES = (
 
 def explain_error(error: str, references: References, *, has_downloads: bool) -> str:
     """Return the missing file that Kustomize has stopped at, or else what can be shown of its error."""
+    if references.remotes and error in references.obstacles:
+        return error
     if os.strerror(errno.ENOENT).lower() in error:
         for folder, entry in sorted(references.missing, key=lambda pair: pair[1].startswith("/")):
             if _is_path(entry) and entry in error:
@@ -48,7 +50,11 @@ def explain_error(error: str, references: References, *, has_downloads: bool) ->
     ]
     for address in addresses:
         private = [text.replace(address, "") for text in private]
-    paths = [*references.files, *map(redaction.hide_credentials, addresses), *_OBJECT_ID.findall(error)]
+    paths = [
+        *references.files,
+        *(redaction.hide_credentials(own).partition("?")[0] for own in addresses),
+        *_OBJECT_ID.findall(error),
+    ]
     return redaction.redact(error, private, {name for path in paths for name in Path(path).parts})
 
 

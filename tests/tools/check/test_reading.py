@@ -244,3 +244,13 @@ def test_every_document_with_a_header_becomes_a_part_with_a_key_of_its_own(objec
 
     assert len({part.key for part in parts}) == len(objects)
     assert not [part for part in parts if "{" in build_subject(part).cite()]
+
+
+@needs_kubectl
+def test_a_secret_hides_neither_a_remote_base_nor_a_missing_file(read):
+    address = "https://git.example/a/?timeout=9&ref=v1"
+    generator = "secretGenerator: [{name: a, envs: [db.env], literals: [a=fetch]}]"
+    far, near = read(
+        {"far/kustomization.yaml": f"resources:\n- {address}\n{generator}", "near/kustomization.yaml": generator}
+    ).parts
+    assert (far.error, near.error) == (f"the lab does not fetch {address}", "near/db.env: no such file or directory")
