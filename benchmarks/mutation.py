@@ -49,7 +49,7 @@ AREAS = {
     "gate": (
         {
             **{f"lab.tools.check.{name}": ["*"] for name in ("pairing", "results", "comparing", "verdict")},
-            "lab.tools.common.gaps": ["*"],
+            "lab.tools.unjudged.gaps": ["*"],
             "lab.tools.reader.parts": ["*"],
             "lab.tools.tryout.strict": ["*"],
         },
@@ -79,7 +79,10 @@ AREAS = {
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
     "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
-    "timeline": ({"lab.workloads.common.timeline": ["*"]}, ["tests/workloads/common", "tests/workloads/steps"]),
+    "timeline": (
+        {"lab.workloads.pod_history.timeline": ["*"]},
+        ["tests/workloads/pod_history", "tests/workloads/steps"],
+    ),
     "caveats": (
         {
             "lab.claims.caveats": ["*"],

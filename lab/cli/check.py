@@ -15,11 +15,11 @@ from lab.cli.input_options import AllowUnjudgedOption, DownloadOption, make_down
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import Cell, UsageError
 from lab.terminal import console
-from lab.tools.common.accounting import warn_about_unused_patterns
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.helm.values_files import open_values
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputSelection, require_namespace, require_paths
+from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.printing import warn_about_unused_patterns
 
 if TYPE_CHECKING:
     from lab.kubernetes.releases import Releases

@@ -16,10 +16,10 @@ from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption
 from lab.tools.admission.versions import explain_unchecked
-from lab.tools.common import accounting
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputReader, InputSelection
+from lab.tools.unjudged import printing
+from lab.tools.unjudged.exclusions import Exclusions
 
 if TYPE_CHECKING:
     from lab.tools.scan.answer import Report
@@ -112,7 +112,7 @@ def scan(
 
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
-    accounting.warn_about_unused_patterns(exclusions)
+    printing.warn_about_unused_patterns(exclusions)
     if as_json:
         output = "json"
     if output:
@@ -145,27 +145,27 @@ def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
     if not has_lists:
         if report.hits and (report.unevaluated or report.omissions.format_count()):
             console.show("")
-        accounting.show_summary(report.unevaluated, report.omissions, report.problems)
+        printing.show_summary(report.unevaluated, report.omissions, report.problems)
         return
-    accounting.show_unevaluated(report.unevaluated, details=details)
+    printing.show_unevaluated(report.unevaluated, details=details)
     if details:
-        accounting.show_lists(report.omissions.format_details())
-    accounting.show_problems(report.problems, details=details)
+        printing.show_lists(report.omissions.format_details())
+    printing.show_problems(report.problems, details=details)
     if report.objects or report.unevaluated or report.omissions.format_count():
-        accounting.show_last_line(report.unevaluated, report.omissions, report.problems)
+        printing.show_last_line(report.unevaluated, report.omissions, report.problems)
 
 
 def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
     """Print on standard error what a document has no place for."""
     for line in report.format_missing_programs():
         typer.echo(line, err=True)
-    accounting.show_problems(report.problems, details=details)
+    printing.show_problems(report.problems, details=details)
     if output in ("sarif", "codequality"):
         if caveat := explain_unchecked(report.minors):
             console.warn(caveat)
         # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
         unlisted = report.unevaluated if output == "codequality" else []
-        if text := accounting.format_last_line(unlisted, report.omissions):
+        if text := printing.format_last_line(unlisted, report.omissions):
             typer.echo(text, err=True)
 
 

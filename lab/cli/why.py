@@ -18,13 +18,13 @@ from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.terminal import console
 from lab.tools.admission.versions import CHECKED_MINORS, explain_unchecked, list_unchecked
 from lab.tools.cluster.client import ClusterReader
-from lab.tools.common import accounting
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.gaps import Gap, Unjudged
-from lab.tools.common.unevaluated import describe_unevaluated
 from lab.tools.pods.load import NO_PODS
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputSelection
+from lab.tools.unjudged import printing
+from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.unjudged.unevaluated import describe_unevaluated
 from lab.tools.why import table
 from lab.tools.why.computing import assume_node, parse_minors
 from lab.tools.why.diagnosis import diagnose
@@ -108,7 +108,7 @@ def why(
             downloader=make_downloader(download),
         )
         selection = select_from_files(files, name, minors or CHECKED_MINORS)
-        accounting.warn_about_unused_patterns(exclusions)
+        printing.warn_about_unused_patterns(exclusions)
     minors = minors or selection.minors or CHECKED_MINORS
     explainer = Explainer(minors, memory or selection.node_memory)
     report = None
@@ -118,7 +118,7 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
-        accounting.show_problems(selection.finder.problems, details=details)
+        printing.show_problems(selection.finder.problems, details=details)
     else:
         has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
     if caveat := explain_unchecked(minors):
@@ -179,17 +179,17 @@ def _show_text(
     omissions = selection.finder.omissions
     if records and not details:
         if name:
-            accounting.show_unevaluated(entry for entry in unevaluated if _concerns(entry, name))
+            printing.show_unevaluated(entry for entry in unevaluated if _concerns(entry, name))
         if unevaluated or omissions.format_count():
             console.show("")
-        accounting.show_summary(unevaluated, omissions, problems)
+        printing.show_summary(unevaluated, omissions, problems)
         return has_errors
-    accounting.show_unevaluated(unevaluated, details=details)
+    printing.show_unevaluated(unevaluated, details=details)
     if details:
-        accounting.show_lists(omissions.format_details())
-    accounting.show_problems(problems, details=details)
+        printing.show_lists(omissions.format_details())
+    printing.show_problems(problems, details=details)
     if records or unevaluated or omissions.format_count():
-        accounting.show_last_line(unevaluated, omissions, problems)
+        printing.show_last_line(unevaluated, omissions, problems)
     return has_errors
 
 

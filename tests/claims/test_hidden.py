@@ -18,7 +18,7 @@ from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.experiment.masking import Masker
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Store
-from lab.workloads.common.container_logs import TAIL_LINES, ContainerLog
+from lab.workloads.pod_history.container_logs import TAIL_LINES, ContainerLog
 from lab.workloads.steps.stage import STAGE
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.values import RECORD as WATCH

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.tools.common import programs
+from lab.tools.external import programs
 from tests.cli.test_accounting import EMPTY_BLOCK, K, limits, pod, run, run_json, write
 
 needs_kubectl = pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not on PATH")

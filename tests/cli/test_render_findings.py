@@ -13,7 +13,7 @@ import pytest
 
 from lab.core.model import Interrupted
 from lab.nodes.host import Deadline, wait_until
-from lab.tools.common import programs
+from lab.tools.external import programs
 from lab.tools.tryout import planning, steps
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.reading import find_pods

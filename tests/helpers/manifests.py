@@ -1,11 +1,11 @@
 """Load workloads as `lab try` does."""
 
 from lab.manifest.read import Item, read
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import collect_workloads
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
+from lab.tools.unjudged.exclusions import Exclusions
 
 
 def open_input(*paths, exclude=(), **options):

@@ -6,7 +6,7 @@ import pytest
 
 from lab.results.store import Store
 from lab.stages import by_name
-from lab.workloads.common.timeline import Kind, parse_time
+from lab.workloads.pod_history.timeline import Kind, parse_time
 from tests.conftest import ROOT
 from tests.helpers.stored_files import find_files
 

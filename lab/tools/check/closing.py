@@ -9,8 +9,8 @@ from lab.core.formatting import count
 from lab.report.changes.effects import Effect
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import RENDERERS, WORDS
-from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 from lab.tools.reader.walk import STDIN
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 
 _RENDERED_NOUNS = (CHART, KUSTOMIZATION, "Helm release", "source")
 _FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)

@@ -12,8 +12,8 @@ from lab.tools.check.results import PartResult
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.reader.parts import ObjectPart
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 _RELEASED_GAPS = {
     Gap.REMOTE_BASE: Gap.BUILD_FAILED,

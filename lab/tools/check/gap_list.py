@@ -12,7 +12,7 @@ from lab.tools.check.closing import count_nouns
 from lab.tools.check.subjects import qualify
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 MAX_NAMED = 3
 MAX_LISTED = 10

@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from lab.manifest.workloads import get_mapping
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.gitops.repositories import Repositories, is_customized
 from lab.tools.reader.parts import ObjectPart
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 _RELEASES = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("helm.cattle.io", "HelmChart"))
 _APPLICATIONS = (("argoproj.io", "Application"), ("argoproj.io", "ApplicationSet"))

@@ -23,7 +23,7 @@ from lab.tools.check.results import PartResult, list_new_causes
 from lab.tools.check.server_answers import NOT_SERVED
 from lab.tools.check.subjects import build_subject
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.common.exclusions import Exclusions
+from lab.tools.unjudged.exclusions import Exclusions
 
 MAX_STANDING = 6
 MAX_LINES = 33

@@ -9,13 +9,13 @@ from lab.core.formatting import group_pairs
 from lab.tools.check import capabilities
 from lab.tools.check.definitions import Definition, list_definitions
 from lab.tools.check.discovery import Discovery
-from lab.tools.common.gaps import CHART, Gap, Unjudged
 from lab.tools.reader.chart_parts import add_parts
 from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.reader.parts import Role
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
 from lab.tools.reader.walk import InputSelection
+from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 
 def render_charts(source: InputParts, discovery: Discovery) -> list[ChartRendering]:

@@ -16,9 +16,9 @@ from lab.tools.check.pairing import pair_parts
 from lab.tools.check.planning import Questions
 from lab.tools.check.server_answers import RequestOutcome, ServerAnswer
 from lab.tools.check.subjects import build_subject
-from lab.tools.common.fragments import is_patch_file
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.fragments import is_patch_file
 from lab.tools.reader.parts import ObjectPart, PodPart, Role
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

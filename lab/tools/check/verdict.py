@@ -13,7 +13,7 @@ from lab.report.changes.effects import Effect
 from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
 from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
 NOTHING_JUDGED = "no object was judged"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from lab.tools.common.gaps import Gap
+from lab.tools.unjudged.gaps import Gap
 
 
 class Words(NamedTuple):

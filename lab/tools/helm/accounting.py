@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.chart import Location
 from lab.tools.helm.coverage import ChartTemplates, Outputs
+from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 
 def list_excluded(templates: ChartTemplates, exclusions: Exclusions) -> set[str]:

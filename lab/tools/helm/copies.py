@@ -12,7 +12,7 @@ from pathlib import Path
 
 from lab.core.files import write_atomically
 from lab.core.signals import interrupt_on_signal
-from lab.tools.common import programs
+from lab.tools.external import programs
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.charts import CHART_FILE
 

@@ -17,8 +17,8 @@ from lab.core.model import sha256_text
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import read_if_possible
 from lab.manifest.workloads import Object, list_mappings
-from lab.tools.common import programs, redaction
-from lab.tools.common.programs import Access, Fault, ToolFailure, ToolResult
+from lab.tools.external import programs, redaction
+from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
 from lab.tools.helm.chart import Chart, is_remote, parse_mapping
 from lab.tools.helm.charts import CHART_FILE
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from lab.tools.common.fragments import has_sign_of_pods
+from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.actions import ACTION, CACHED_LINES, is_silent, join_actions, update_controls
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 
 from lab.core.texts import read_if_possible
-from lab.tools.common import redaction
+from lab.tools.external import redaction
 from lab.tools.helm.actions import ACTION
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import DEFAULT_FILES

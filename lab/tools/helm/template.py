@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.signals import interrupt_on_signal
-from lab.tools.common import programs
-from lab.tools.common.programs import Access, ToolFailure, ToolResult
+from lab.tools.external import programs
+from lab.tools.external.programs import Access, ToolFailure, ToolResult
 from lab.tools.helm import copies
 from lab.tools.helm.chart import Chart, Location
 

@@ -8,8 +8,8 @@ import re
 from pathlib import Path
 
 from lab.core.texts import read_if_possible
-from lab.tools.common import redaction
-from lab.tools.common.programs import shorten_paths
+from lab.tools.external import redaction
+from lab.tools.external.programs import shorten_paths
 from lab.tools.kustomize.kustomizations import find_file_name
 from lab.tools.kustomize.references import References
 

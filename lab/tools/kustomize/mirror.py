@@ -6,7 +6,7 @@ import os
 import shutil
 from pathlib import Path
 
-from lab.tools.common.programs import Fault, ToolFailure, ToolResult
+from lab.tools.external.programs import Fault, ToolFailure, ToolResult
 from lab.tools.helm.chart import read_archive
 from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.kustomize.references import InflatedChart, References

@@ -23,12 +23,12 @@ import yaml
 
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import format_file_name
-from lab.tools.common import programs
-from lab.tools.common.gaps import KUSTOMIZATION, Gap, Unjudged
-from lab.tools.common.programs import Access, Fault, ToolFailure, ToolResult
+from lab.tools.external import programs
+from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
 from lab.tools.kustomize.errors import explain_error
 from lab.tools.kustomize.kustomizations import NAMES, find_file_name
 from lab.tools.kustomize.references import References
+from lab.tools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.helm.dependencies import ChartDownloader

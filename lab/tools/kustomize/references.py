@@ -18,7 +18,7 @@ from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.manifest.yaml_values import read_values
-from lab.tools.common.redaction import hide_credentials
+from lab.tools.external.redaction import hide_credentials
 from lab.tools.kustomize.kustomizations import NAMES, REMOTE_BASE
 
 _URL = re.compile(r"\s*https?:", re.IGNORECASE)

@@ -25,10 +25,7 @@ from lab.manifest.read import (
 )
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
-from lab.tools.common import fragments
-from lab.tools.common.exclusions import format_exclusion
-from lab.tools.common.gaps import Gap, Unjudged
-from lab.tools.common.unevaluated import Omissions
+from lab.tools import fragments
 from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
 from lab.tools.helm import charts
 from lab.tools.pods.fields import find_unknown_fields
@@ -36,6 +33,9 @@ from lab.tools.pods.recorder import Recorder
 from lab.tools.pods.scope import Placement, Scopes
 from lab.tools.reader.listing import is_manifest, may_create_pods
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
+from lab.tools.unjudged.exclusions import format_exclusion
+from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.unjudged.unevaluated import Omissions
 
 if TYPE_CHECKING:
     from lab.tools.pods.outputs import RenderedInput, RenderedUnit, Served

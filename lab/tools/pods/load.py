@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from lab.core.model import UsageError
 from lab.manifest.workloads import ScopeWarning, Workload
-from lab.tools.common.unevaluated import format_groups, format_problems, suggest_rendering
 from lab.tools.pods.finder import PodFinder
+from lab.tools.unjudged.unevaluated import format_groups, format_problems, suggest_rendering
 
 NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
 

@@ -12,8 +12,7 @@ from pathlib import Path
 from lab.core.formatting import group_pairs
 from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
-from lab.tools.common.fragments import has_sign_of_pods
-from lab.tools.common.gaps import CHART, Gap, Unjudged
+from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm import charts
 from lab.tools.helm import versions as helm
 from lab.tools.helm.accounting import list_excluded
@@ -22,6 +21,7 @@ from lab.tools.helm.template import TemplateCall
 from lab.tools.pods import repetitions
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
 from lab.tools.reader.walk import InputReader, InputText
+from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 Served = Mapping[tuple[str, int], ChartRendering]
 """What charts have rendered for the API servers, by their directory and the minor version."""

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from lab.manifest.read import Item, format_argument
 from lab.manifest.workloads import Object, Title, get_mapping, get_namespace
-from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 from lab.tools.gitops import releases
 from lab.tools.helm import charts
 from lab.tools.pods.scope import Located, Scopes
 from lab.tools.reader.listing import is_manifest
 from lab.tools.reader.walk import InputReader
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.pods.outputs import RenderedInput, RenderedUnit

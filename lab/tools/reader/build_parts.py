@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from lab.manifest.read import Item, identify_file, read_objects
 from lab.manifest.workloads import Object, get_name, get_namespace
-from lab.tools.common.gaps import KUSTOMIZATION, Gap, Unjudged
 from lab.tools.kustomize.kustomizations import NAMES
 from lab.tools.kustomize.program import KustomizeBuild
 from lab.tools.reader.objects import list_parts, read_rendered
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
 from lab.tools.reader.walk import InputReader, add_keys
+from lab.tools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
 
 _LISTING_KEYS = {"apiVersion", "kind", "metadata", "namespace", "resources", "bases"}
 

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.core.formatting import group_pairs
-from lab.tools.common.gaps import Unjudged
 from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
 from lab.tools.helm.charts import CHART_FILE
@@ -17,6 +16,7 @@ from lab.tools.reader.objects import list_parts, read_rendered
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role, digest_object
 from lab.tools.reader.rendering import ChartRendering
 from lab.tools.reader.walk import InputSelection, add_keys
+from lab.tools.unjudged.gaps import Unjudged
 
 
 def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -> list[ChartRendering]:

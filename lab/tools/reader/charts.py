@@ -12,9 +12,8 @@ from pathlib import Path
 from lab.core.model import UsageError
 from lab.core.texts import format_file_name, read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
-from lab.tools.common.fragments import is_chart_test
-from lab.tools.common.gaps import Gap, Unjudged
-from lab.tools.common.programs import ToolFailure, ToolResult
+from lab.tools.external.programs import ToolFailure, ToolResult
+from lab.tools.fragments import is_chart_test
 from lab.tools.helm.chart import Chart, parse_mapping
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
 from lab.tools.helm.dependencies import ChartDownloader
@@ -24,6 +23,7 @@ from lab.tools.reader.listing import ListedFile, Listing
 from lab.tools.reader.objects import has_object
 from lab.tools.reader.parts import Role
 from lab.tools.reader.walk import InputSelection
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 VAULT = "$ANSIBLE_VAULT;"
 _RENDERED_FOLDERS = ("templates/", "charts/")

@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from lab.core.model import UsageError
 from lab.core.texts import read_if_possible
 from lab.manifest.read import Problem, identify_file
-from lab.tools.common import fragments
-from lab.tools.common.gaps import CHART, Gap, Unjudged
+from lab.tools import fragments
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
 from lab.tools.reader.build_parts import Builds
 from lab.tools.reader.charts import VAULT, ChartInput
@@ -19,6 +18,7 @@ from lab.tools.reader.listing import ListedFile, is_manifest
 from lab.tools.reader.objects import has_object, is_meant_as_manifest, list_parts, mentions_object
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
+from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 _TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
 _CONTENT = re.compile(r"^\s*\w", re.MULTILINE)

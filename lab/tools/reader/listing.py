@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from lab.core.texts import format_file_name, is_binary, read_if_possible, read_text
 from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.fragments import has_sign_of_pods, is_documentation, is_test
+from lab.tools.fragments import has_sign_of_pods, is_documentation, is_test
 from lab.tools.kustomize.kustomizations import NAMES
+from lab.tools.unjudged.exclusions import Exclusions
 
 ANY_SUFFIX = ("",)
 ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")

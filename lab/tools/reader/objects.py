@@ -9,8 +9,8 @@ from dataclasses import replace
 
 from lab.manifest.read import Item, Problem, RenderedText, read
 from lab.manifest.workloads import Object, get_mapping, get_name
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]\s*["']?(?:[\w./-]*v\d|[{$])""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")

@@ -10,7 +10,7 @@ from typing import ClassVar
 
 from lab.manifest.read import Item, KeyPath
 from lab.manifest.workloads import Object, Title, get_group, get_name
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 
 class Role(enum.Enum):

@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.tools.common.gaps import Gap
-from lab.tools.common.programs import ToolResult
+from lab.tools.external.programs import ToolResult
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import CHART_FILE
 from lab.tools.helm.errors import explain_error
@@ -20,6 +19,7 @@ from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.reader.charts import ChartInput, Variant
 from lab.tools.reader.parts import Part
 from lab.tools.reader.walk import InputSelection
+from lab.tools.unjudged.gaps import Gap
 
 _EMPTY_CHART = "apiVersion: v2\nname: empty\nversion: 1.0.0\n"
 _PLACEHOLDER = "release-name"

@@ -14,11 +14,11 @@ from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_if_possible
 from lab.manifest.read import SUFFIXES, Item, Problem, find_files, is_special_file, read
 from lab.manifest.workloads import get_group, get_name, get_namespace
-from lab.tools.common.fragments import has_sign_of_pods
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.known_charts import Charts
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
 from lab.tools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.helm.dependencies import ChartDownloader

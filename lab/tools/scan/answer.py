@@ -13,12 +13,12 @@ from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem, format_argument
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.admission.versions import LAST_CHECKED, explain_unchecked, list_unchecked
-from lab.tools.common.gaps import Gap, Unjudged
-from lab.tools.common.unevaluated import Omissions, describe_unevaluated, format_count, format_remedy
 from lab.tools.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, SourceLine
 from lab.tools.scan.facts import EMPTY_BLOCK, select_column
 from lab.tools.scan.producers import RUNNER
+from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.unjudged.unevaluated import Omissions, describe_unevaluated, format_count, format_remedy
 
 Line = tuple[str, str]
 """A line of output and its style: affected, possible, fine, fix or plain."""

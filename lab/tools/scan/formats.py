@@ -14,11 +14,11 @@ from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
-from lab.tools.common.gaps import Unjudged
-from lab.tools.common.unevaluated import format_advice, format_count, format_entry, get_heading
 from lab.tools.scan.answer import Culprit, Report, format_subject, list_causes
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.messages import describe_rule, format_message, format_overlays, join_fixes
+from lab.tools.unjudged.gaps import Unjudged
+from lab.tools.unjudged.unevaluated import format_advice, format_count, format_entry, get_heading
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 

@@ -22,8 +22,7 @@ from lab.manifest.read import (
 )
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
-from lab.tools.common.fragments import EMBEDDED, RELEVANT
-from lab.tools.common.gaps import CHART, Gap, Unjudged
+from lab.tools.fragments import EMBEDDED, RELEVANT
 from lab.tools.helm import charts
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
@@ -37,6 +36,7 @@ from lab.tools.scan.pods import PodDiagnoses
 from lab.tools.scan.rendered import RenderedFindings
 from lab.tools.scan.terraform import find_runner_version, split_heredocs
 from lab.tools.scan.unapplied import mark_possible_if_unapplied
+from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader

@@ -14,9 +14,7 @@ from lab.core.formatting import group_pairs
 from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.manifest.read import format_argument
-from lab.tools.common.gaps import CHART, Unjudged
-from lab.tools.common.programs import Access, Fault, ToolResult, run_all
-from lab.tools.common.unevaluated import INSTALLATIONS
+from lab.tools.external.programs import Access, Fault, ToolResult, run_all
 from lab.tools.helm import accounting
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
@@ -27,6 +25,8 @@ from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.charts import download_dependencies
 from lab.tools.reader.walk import InputSelection
 from lab.tools.scan.other_values import OtherValues
+from lab.tools.unjudged.gaps import CHART, Unjudged
+from lab.tools.unjudged.unevaluated import INSTALLATIONS
 
 
 class NamedChart:

@@ -25,10 +25,8 @@ from lab.core.texts import printable
 from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item, format_argument, read
 from lab.manifest.workloads import Workload, get_namespace
-from lab.tools.common import programs
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.fragments import mentions_pods
-from lab.tools.common.gaps import Gap, Unjudged
+from lab.tools.external import programs
+from lab.tools.fragments import mentions_pods
 from lab.tools.helm import versions as helm
 from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
@@ -40,6 +38,8 @@ from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 from lab.tools.scan.facts import EMPTY_BLOCK
 from lab.tools.scan.templates import diagnose_chart, find_block_includes, find_blocks, locate_in_chart
 from lab.tools.scan.unapplied import lacks_only_requests, mark_possible
+from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 MAX_SEARCHES = 6
 """The most renderings of a chart that look for a finding."""

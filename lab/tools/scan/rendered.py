@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from lab.tools.common.gaps import Unjudged
 from lab.tools.helm import charts
 from lab.tools.pods.finder import PodFinder
 from lab.tools.scan.answer import Report
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
+from lab.tools.unjudged.gaps import Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.scan.named_charts import NamedChart

@@ -9,11 +9,11 @@ from rich.cells import cell_len
 from lab.core.formatting import align, count, group_pairs, wrap
 from lab.core.texts import printable
 from lab.rules.cgroups import BEST_EFFORT
-from lab.tools.common.unevaluated import SHOWN
 from lab.tools.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from lab.tools.scan.answer import Culprit, Line, Report, format_subject
 from lab.tools.scan.diagnosis import RUNNER_CONFIG
 from lab.tools.scan.messages import format_overlays
+from lab.tools.unjudged.unevaluated import SHOWN
 
 MAX_ROWS = 20
 """The most causes per fix (without --details), and the most entries per heading."""

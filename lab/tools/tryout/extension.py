@@ -20,7 +20,7 @@ from lab.observe.starvation import LOAD_FILE
 from lab.stages.common.context import StageContext, poll
 from lab.tools.tryout import rounds, storage
 from lab.tools.tryout.rounds import Round
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.collect import read_pod_events
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.history import History

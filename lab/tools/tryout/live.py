@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from lab.manifest.workloads import ACCOUNT
-from lab.tools.common.accounting import show_last_line, show_problems, show_unevaluated, warn_about_unused_patterns
-from lab.tools.common.gaps import Gap
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import collect_workloads
 from lab.tools.reader.walk import InputReader
 from lab.tools.tryout import dry_run
 from lab.tools.tryout.request import TryFlags
+from lab.tools.unjudged.gaps import Gap
+from lab.tools.unjudged.printing import show_last_line, show_problems, show_unevaluated, warn_about_unused_patterns
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

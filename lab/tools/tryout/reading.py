@@ -11,8 +11,6 @@ from lab.manifest.workloads import Workload
 from lab.tools.check.gap_list import describe_unjudged
 from lab.tools.check.results import Exchange
 from lab.tools.check.wording import WORDS
-from lab.tools.common.accounting import show_problems, warn_about_unused_patterns
-from lab.tools.common.gaps import Unjudged
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import place_workloads, require_workloads
 from lab.tools.reader.file_parts import InputParts
@@ -20,6 +18,8 @@ from lab.tools.reader.rendering import ChartRendering
 from lab.tools.reader.walk import InputReader, require_namespace, require_paths
 from lab.tools.tryout.trial import Trial
 from lab.tools.tryout.unmeasured import Unmeasured
+from lab.tools.unjudged.gaps import Unjudged
+from lab.tools.unjudged.printing import show_problems, warn_about_unused_patterns
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

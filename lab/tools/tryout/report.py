@@ -18,8 +18,6 @@ from lab.manifest.pods import make_pod_name
 from lab.results.reading import Reading
 from lab.terminal import console
 from lab.tools.check.closing import advise
-from lab.tools.common.accounting import show_unevaluated
-from lab.tools.common.unevaluated import ABOUT_PODS
 from lab.tools.tryout import adhoc, classes, namespaces, strict, unmeasured
 from lab.tools.tryout.document import build_document
 from lab.tools.tryout.modes import Shown
@@ -32,6 +30,8 @@ from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.run import Ran
 from lab.tools.tryout.trial import Trial
 from lab.tools.tryout.unmeasured import Unmeasured
+from lab.tools.unjudged.printing import show_unevaluated
+from lab.tools.unjudged.unevaluated import ABOUT_PODS
 
 
 class TryReport(NamedTuple):

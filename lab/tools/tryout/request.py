@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from lab.tools.common.exclusions import Exclusions
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputSelection
+from lab.tools.unjudged.exclusions import Exclusions
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment

@@ -19,7 +19,7 @@ from lab.stages.common.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
 from lab.tools.tryout.traffic import Ports, Traffic, is_idle, parse_ports, parse_traffic
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.observation import Usage, WatchedPod
 from lab.workloads.watch.outcome import ROUNDING_S
 from lab.workloads.watch.parser import parse

@@ -8,7 +8,7 @@ from lab.nodes import journal
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
 from lab.stages.common.context import StageContext
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.observation import WatchedPod
 
 FILE = "storage-1.log"

@@ -11,13 +11,13 @@ from lab.core.formatting import encode_json
 from lab.manifest.read import Item
 from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_controller, get_mapping, list_mappings
 from lab.rules.validation import find_validation_errors
-from lab.tools.common.fragments import explain_partial
+from lab.tools.fragments import explain_partial
 from lab.tools.why.computing import FINISHED, explain_workload
 from lab.tools.why.explanation import Explanation, drop_advice
 from lab.tools.why.incidents import Incident, read_incidents
 from lab.tools.why.running import STATUSES, read_resize_state
 from lab.tools.why.volumes import list_sized_volumes
-from lab.workloads.common.downward_api import list_limit_variables
+from lab.workloads.pod_history.downward_api import list_limit_variables
 
 _FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
 _SHORT_NAMES = {

@@ -19,7 +19,7 @@ from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.terminal import console
 from lab.tools.admission.notation import format_memory
-from lab.tools.common.fragments import explain_partial
+from lab.tools.fragments import explain_partial
 from lab.tools.pods.scope import cite
 from lab.tools.why.advice import ResourceChange, describe_limits
 from lab.tools.why.diagnosis import Diagnosis

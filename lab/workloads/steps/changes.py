@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.workloads.common.timeline import File
+from lab.workloads.pod_history.timeline import File
 
 CHANGES_FILE = "changes.json"
 

@@ -11,10 +11,16 @@ from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.workloads.common.container_logs import Instance
-from lab.workloads.common.containers import ContainerRecord, Run, count_restarts, find_timing_starvation, select_events
-from lab.workloads.common.starved_containers import find_starved_containers
-from lab.workloads.common.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.workloads.pod_history.container_logs import Instance
+from lab.workloads.pod_history.containers import (
+    ContainerRecord,
+    Run,
+    count_restarts,
+    find_timing_starvation,
+    select_events,
+)
+from lab.workloads.pod_history.starved_containers import find_starved_containers
+from lab.workloads.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
 
 _STATUS_PATHS = {"restarts": ("restartCount",), "ready": ("ready",), "started": ("started",)}
 

@@ -21,8 +21,8 @@ from lab.observe.raw_lines import JsonFile, RawLine
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
-from lab.workloads.common import container_logs
-from lab.workloads.common.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.workloads.pod_history import container_logs
+from lab.workloads.pod_history.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.workloads.steps.changes import CHANGES_FILE, ChangeReader
 from lab.workloads.steps.containers import Ending, StepContainer, read_containers
 from lab.workloads.steps.pod_events import (

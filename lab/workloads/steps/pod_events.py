@@ -11,7 +11,7 @@ from lab.core.partial_text import PartialList, UnknownPart
 from lab.observe.events import parse_api_events
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
-from lab.workloads.common.timeline import PROBE_KILL_S, Event, Kind, parse_time, rank_event
+from lab.workloads.pod_history.timeline import PROBE_KILL_S, Event, Kind, parse_time, rank_event
 
 NAMES = {
     Kind.STARTED: "started",

@@ -12,8 +12,8 @@ from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
-from lab.workloads.common.jvm_kills import explain_jvm_kills
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.jvm_kills import explain_jvm_kills
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.workloads.steps.value_rows import list_value_entries
 

@@ -30,10 +30,10 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_pod,
 )
-from lab.workloads.common import container_values
-from lab.workloads.common.container_logs import Instance
-from lab.workloads.common.containers import sum_restarts
-from lab.workloads.common.timeline import UNKNOWN_CONTAINER, Event, Kind
+from lab.workloads.pod_history import container_values
+from lab.workloads.pod_history.container_logs import Instance
+from lab.workloads.pod_history.containers import sum_restarts
+from lab.workloads.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.workloads.steps.containers import Ending, StepContainer, read_gone_containers
 from lab.workloads.steps.hangs import check_hangs, view_hangs
 from lab.workloads.steps.observation import (

@@ -19,7 +19,7 @@ from lab.stages.common.contract import Setup
 from lab.stages.common.masked_output import mask_output
 from lab.stages.common.real_images import validate_pods
 from lab.stages.common.startup import StartWatch
-from lab.workloads.common.timeline import OOM_KILL_MARK
+from lab.workloads.pod_history.timeline import OOM_KILL_MARK
 from lab.workloads.watch.helm_hooks import POST_INSTALL, PRE_INSTALL
 from lab.workloads.watch.history import History
 

@@ -16,9 +16,9 @@ from lab.rules.defaults import read_pod
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
 from lab.stages.common.admission import Admission
 from lab.stages.common.contention import MachineLoad
-from lab.workloads.common.containers import ContainerRecord
-from lab.workloads.common.downward_api import find_node_sized_variables
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.containers import ContainerRecord
+from lab.workloads.pod_history.downward_api import find_node_sized_variables
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch.probes import OpenProbe, ProbeState, find_port
 from lab.workloads.watch.shutdown import Shutdown
 

@@ -17,8 +17,8 @@ from lab.observe.events import Probe
 from lab.observe.starvation import Bottleneck, Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.statuses import REMOVED, START_ERROR
-from lab.workloads.common.starved_containers import has_definite_failure
-from lab.workloads.common.timeline import Kind, Limit
+from lab.workloads.pod_history.starved_containers import has_definite_failure
+from lab.workloads.pod_history.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations, Peers
 from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
 from lab.workloads.watch.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule

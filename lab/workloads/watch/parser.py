@@ -22,11 +22,19 @@ from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import HOOK_ERROR, STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import IMAGE_FAULTS, StuckCause, describe_hook, explain_stuck, find_running_hook
-from lab.workloads.common.container_logs import ContainerLog
-from lab.workloads.common.containers import Run, count_restarts, find_timing_starvation, select_events
-from lab.workloads.common.jvm_kills import explain_jvm_kills
-from lab.workloads.common.starved_containers import find_starved_containers, has_definite_failure
-from lab.workloads.common.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
+from lab.workloads.pod_history.container_logs import ContainerLog
+from lab.workloads.pod_history.containers import Run, count_restarts, find_timing_starvation, select_events
+from lab.workloads.pod_history.jvm_kills import explain_jvm_kills
+from lab.workloads.pod_history.starved_containers import find_starved_containers, has_definite_failure
+from lab.workloads.pod_history.timeline import (
+    PROBE_KILL_S,
+    Event,
+    Evidence,
+    Kind,
+    Timeline,
+    find_creation_s,
+    parse_time,
+)
 from lab.workloads.watch import shutdown
 from lab.workloads.watch.collect import NOT_REACHED
 from lab.workloads.watch.history import History

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.timeline import Event, Kind
 
 LAG_S = 2
 """The times of events are rounded down to seconds, and the kubelet needs a moment to send one."""

@@ -17,7 +17,7 @@ from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.masked_output import mask_output
-from lab.workloads.common.timeline import Event, Evidence, Kind, Timeline
+from lab.workloads.pod_history.timeline import Event, Evidence, Kind, Timeline
 from lab.workloads.watch.collect import read_pod_events, save_logs
 from lab.workloads.watch.history import History
 

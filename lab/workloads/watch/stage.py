@@ -17,7 +17,7 @@ from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.parser import parse

@@ -24,8 +24,8 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_repetition,
 )
-from lab.workloads.common import container_values
-from lab.workloads.common.containers import ContainerRecord, sum_restarts
+from lab.workloads.pod_history import container_values
+from lab.workloads.pod_history.containers import ContainerRecord, sum_restarts
 from lab.workloads.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
 
 POD_TITLE = "(pod)"

@@ -7,7 +7,7 @@ from typing import assert_never
 
 from lab.core.formatting import count
 from lab.rules.expected import INIT, REGULAR_CONTAINER
-from lab.workloads.common.timeline import Kind, Limit
+from lab.workloads.pod_history.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import FAULTS, Assessment, Cause, Indication, Outcome, decide, list_error_codes

@@ -10,7 +10,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.tools.check.servers import Servers
-from lab.tools.common import programs
+from lab.tools.external import programs
 from tests.helpers.servers import AUTHORITY
 from tests.tools.check import remotes
 from tests.tools.check.fakes import accept_objects

@@ -13,12 +13,12 @@ from lab.manifest.read import read as read_documents
 from lab.tools.check import gitops
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.subjects import build_subject
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.file_parts import read_parts
 from lab.tools.reader.objects import list_parts
 from lab.tools.reader.parts import DeployedUnit, Role
 from lab.tools.reader.walk import add_keys
+from lab.tools.unjudged.gaps import Gap, Unjudged
 from tests.helpers.manifests import open_input
 from tests.tools.check.fakes import build_exchange
 from tests.tools.check.samples import DEFINITION, SETTINGS, join, write_chart, write_files, write_object

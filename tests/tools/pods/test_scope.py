@@ -12,7 +12,7 @@ import yaml
 from lab.cli.main import main
 from lab.manifest.read import read
 from lab.rules.qos import classify
-from lab.tools.common import programs
+from lab.tools.external import programs
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import Origins
 from lab.tools.scan import candidates

@@ -15,7 +15,7 @@ from lab.tools.tryout import extension, memory, rounds, storage
 from lab.tools.tryout.output import advice
 from lab.tools.tryout.output.cells import build_row
 from lab.tools.tryout.traffic import parse_ports
-from lab.workloads.common.timeline import Event, Kind, parse_time
+from lab.workloads.pod_history.timeline import Event, Kind, parse_time
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.history import History

@@ -8,7 +8,7 @@ import pytest
 from lab.cli.main import main
 from lab.tools.tryout.output import cells, shutdown
 from lab.tools.tryout.output.cells import MeasuredCell
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.history import MOST_CHANGES, History
 from lab.workloads.watch.outcome import decide as decide_outcome

@@ -14,7 +14,7 @@ from lab.tools.tryout.limits.trials import Target, read_trial
 from lab.tools.tryout.output import all_pods, images
 from lab.tools.tryout.output.titles import choose_titles
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.common.timeline import Event, Kind, Limit
+from lab.workloads.pod_history.timeline import Event, Kind, Limit
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.outcome import Assessment, Cause, Outcome, decide

@@ -12,7 +12,7 @@ from lab.experiment import Experiment
 from lab.results.identity.revisions import list_missed_changes
 from lab.results.reading import read
 from lab.results.store import Store
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.steps.stage import STAGE
 from tests.conftest import ROOT
 from tests.helpers.captures import read_tables

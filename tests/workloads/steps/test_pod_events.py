@@ -10,7 +10,7 @@ from lab.core.old_rules import OldRule
 from lab.experiment import Experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.steps.pod_events import NAMES
 from lab.workloads.steps.stage import STAGE
 from tests.conftest import ROOT

@@ -12,7 +12,7 @@ from lab.core.model import Cell, UsageError, WaitTimeout
 from lab.experiment import Experiment, upgrade_path
 from lab.results.store import Store
 from lab.stages.common.contract import Setup
-from lab.workloads.common.timeline import VICTIM_PATTERN, Kind
+from lab.workloads.pod_history.timeline import VICTIM_PATTERN, Kind
 from lab.workloads.steps import stage as steps
 from lab.workloads.steps import upgrade, waits
 from tests.conftest import ROOT

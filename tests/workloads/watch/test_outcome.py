@@ -10,7 +10,7 @@ import pytest
 from lab.rules.expected import INIT, SIDECAR
 from lab.stages.common.admission import Admission
 from lab.tools.tryout.output import advice
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations, Peers, read_expectations
 from lab.workloads.watch.outcome import Cause, Outcome, decide

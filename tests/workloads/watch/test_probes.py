@@ -3,7 +3,7 @@
 import pytest
 
 from lab.observe.events import Probe
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch.probes import Life, ProbeState, find_open_probes
 
 START_S = 1000

@@ -10,7 +10,7 @@ from lab.core.model import Verdict
 from lab.observe.starvation import LOAD_FILE
 from lab.tools.tryout.memory import Thrashing
 from lab.tools.tryout.output import advice, shutdown
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.outcome import decide as decide_outcome

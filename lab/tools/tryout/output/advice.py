@@ -19,8 +19,8 @@ from lab.tools.tryout.extension import LIMIT_S
 from lab.tools.tryout.output import logs, shutdown
 from lab.tools.tryout.rounds import Round
 from lab.tools.why.live import HEAVY_THROTTLING, MIN_PERIODS
-from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
-from lab.workloads.common.timeline import Kind, Limit
+from lab.workloads.pod_history.jvm_kills import LIST_CONTROLLERS
+from lab.workloads.pod_history.timeline import Kind, Limit
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import WatchedContainer, WatchedPod
 from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome, decide

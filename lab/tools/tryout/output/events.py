@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from lab.observe.events import Probe
 from lab.terminal import console
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.observation import WatchedContainer, WatchedPod
 from lab.workloads.watch.probes import ProbeState

@@ -24,7 +24,7 @@ from lab.tools.tryout.output.logs import Log
 from lab.tools.tryout.output.table import TableLine, format_table
 from lab.tools.tryout.rounds import Round, parse_round
 from lab.tools.why.terminal import list_caveats
-from lab.workloads.common.timeline import Kind
+from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import Cause, Indication

@@ -36,7 +36,7 @@ from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import advice, conditions, events, logs, quotas
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
 from lab.tools.why.terminal import show_caveats
-from lab.workloads.common.jvm_kills import LIST_CONTROLLERS
+from lab.workloads.pod_history.jvm_kills import LIST_CONTROLLERS
 from lab.workloads.watch.expectations import Expectations, read_expectations
 from lab.workloads.watch.outcome import decide
 

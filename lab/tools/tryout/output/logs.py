@@ -13,8 +13,8 @@ from lab.core.partial_text import TextReader
 from lab.core.texts import printable
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.terminal import console
-from lab.workloads.common.container_logs import ContainerLog
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.container_logs import ContainerLog
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch.observation import WatchedContainer
 
 STORED_LINES = 50

@@ -22,7 +22,7 @@ from lab.tools.tryout.output.table import TableLine
 from lab.tools.why import tree
 from lab.tools.why.computing import explain
 from lab.tools.why.terminal import list_caveats
-from lab.workloads.common.downward_api import find_node_sized_variables
+from lab.workloads.pod_history.downward_api import find_node_sized_variables
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

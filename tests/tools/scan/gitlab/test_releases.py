@@ -7,9 +7,9 @@ import json
 import pytest
 
 from lab.manifest.read import SourceText
-from lab.tools.common.gaps import Gap, Unjudged
 from lab.tools.scan.gitlab.config import read_runners
 from lab.tools.scan.gitlab.context import RunnerContext
+from lab.tools.unjudged.gaps import Gap, Unjudged
 from tests.tools.scan.gitlab.test_patches import RUNNER, scan
 
 VALUES_FROM = [{"kind": "ConfigMap", "name": "more"}]

@@ -14,7 +14,7 @@ from lab.rules.expected import INIT
 from lab.terminal import console
 from lab.tools.tryout.output import advice, events, images, logs
 from lab.tools.tryout.rounds import parse_round
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.observation import ContainerPhase, Usage

@@ -9,7 +9,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lab.experiment.masking import Masker
-from lab.workloads.common.timeline import Evidence, Timeline
+from lab.workloads.pod_history.timeline import Evidence, Timeline
 from tests.helpers.raw import read_raw
 from tests.helpers.selection import scale_examples
 

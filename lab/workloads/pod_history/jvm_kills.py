@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.observe.engine import Engine
-from lab.workloads.common.timeline import Event
+from lab.workloads.pod_history.timeline import Event
 
 LIST_CONTROLLERS = "cgroup_v1_proc=true"
 """The kernel parameter that lists the memory controller in /proc/cgroups, as all kernels before 6.12 do."""

@@ -20,7 +20,7 @@ from typing import IO, NamedTuple
 from lab.core.files import explain_os_error
 from lab.core.model import NodeError
 from lab.core.signals import interrupt_on_signal, wait_for_result
-from lab.tools.common.gaps import Gap
+from lab.tools.unjudged.gaps import Gap
 
 TIMEOUT_S = 120
 MAX_OUTPUT_MIB = 64
@@ -74,7 +74,7 @@ class Access(enum.Enum):
 
 
 class ToolResult(NamedTuple):
-    """What a tool printed, or else why it failed. :mod:`lab.tools.common.redaction` makes an error fit to print."""
+    """What a tool printed, or else why it failed. :mod:`lab.tools.external.redaction` makes an error fit to print."""
 
     output: str = ""
     error: str = ""

@@ -7,7 +7,7 @@ from operator import attrgetter
 
 from lab.observe.starvation import Starvation, to_unknown_part
 from lab.stages.common.declarations import Field
-from lab.workloads.common.containers import ContainerRecord
+from lab.workloads.pod_history.containers import ContainerRecord
 
 
 def _declare(

@@ -7,9 +7,9 @@ from lab.core.formatting import wrap
 from lab.manifest.read import Problem
 from lab.terminal import console
 from lab.terminal.progress import sanitize, write_stderr
-from lab.tools.common.exclusions import Exclusions
-from lab.tools.common.gaps import Unjudged
-from lab.tools.common.unevaluated import (
+from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.gaps import Unjudged
+from lab.tools.unjudged.unevaluated import (
     Omissions,
     format_count,
     format_groups,

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core.partial_text import TextReader
-from lab.workloads.common.container_logs import MAX_NAMES, TAIL_LINES, ContainerLog, parse_logs
+from lab.workloads.pod_history.container_logs import MAX_NAMES, TAIL_LINES, ContainerLog, parse_logs
 from tests.stages.node_programs import imported
 
 NAMES = st.from_regex(r"[a-z]{1,3}", fullmatch=True)

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.tools.common.redaction import hide_passwords, redact
+from lab.tools.external.redaction import hide_passwords, redact
 
 WORDS = st.text("qxzQZ07", min_size=4, max_size=9)
 PASSWORDS = st.builds(str.join, st.sampled_from(" -_/+=:,!@#."), st.lists(WORDS, min_size=1, max_size=3))

@@ -10,8 +10,8 @@ from lab.kubernetes.status import ContainerStatus
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import LOST, OOM_KILLED
-from lab.workloads.common.starved_containers import was_killed_by_probe
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.starved_containers import was_killed_by_probe
+from lab.workloads.pod_history.timeline import Event, Kind
 
 
 class Run(NamedTuple):

@@ -8,7 +8,7 @@ from lab.kubernetes.status import ContainerStatus
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import STARTING, is_timeout
-from lab.workloads.common.timeline import PROBE_KILL_S, Event, Kind, find_creation_s, parse_time
+from lab.workloads.pod_history.timeline import PROBE_KILL_S, Event, Kind, find_creation_s, parse_time
 
 _STARTS = (Kind.STARTED, Kind.RESTARTED)
 

@@ -12,7 +12,7 @@ from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
-from lab.tools.common.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
 
 SHOWN = 10
 """The most entries of a group without --details."""

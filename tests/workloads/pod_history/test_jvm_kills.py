@@ -3,8 +3,8 @@
 import json
 
 from lab.observe.engine import Engine
-from lab.workloads.common.jvm_kills import explain_jvm_kills
-from lab.workloads.common.timeline import Event, Kind
+from lab.workloads.pod_history.jvm_kills import explain_jvm_kills
+from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.steps.stage import STAGE as STEPS
 from lab.workloads.watch import stage
 from tests.helpers.raw import edit_pod, read_raw

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from lab.core.model import ParseError
-from lab.workloads.common.timeline import Evidence, Kind, Timeline
+from lab.workloads.pod_history.timeline import Evidence, Kind, Timeline
 from tests.helpers.captures import cut, edit_json, edit_text
 from tests.helpers.raw import ABSENT, edit_pod, read_raw
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.tools.common.fragments import has_sign_of_pods
+from lab.tools.fragments import has_sign_of_pods
 
 SIGNS = [
     "containers:",

@@ -50,7 +50,7 @@ class Gap(enum.Enum):
     TOOL_SETTINGS = enum.auto()
     NO_OBJECT = enum.auto()
 
-    # These leave only pods open. :mod:`lab.tools.common.unevaluated` explains them.
+    # These leave only pods open. :mod:`lab.tools.unjudged.unevaluated` explains them.
     DISABLED = enum.auto()
     BLOCK = enum.auto()
     CUSTOM = enum.auto()

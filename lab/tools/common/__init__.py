@@ -1,1 +1,0 @@
-"""What the readers of all kinds of input share: signs of pods, exclusions, and running helm and kubectl."""

@@ -1,0 +1,1 @@
+"""Run helm and kubectl, and make their errors fit to print."""
