@@ -121,7 +121,7 @@ def scan(
     else:
         _print_text(report, details=details, has_lists=details or strict)
     exit_code = report.exit_code
-    if exit_code == EXIT_OK and strict and report.unevaluated:
+    if exit_code == EXIT_OK and strict and report.account.unevaluated:
         exit_code = EXIT_FALSIFIED
     raise typer.Exit(exit_code)
 
@@ -142,30 +142,23 @@ def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
     lines += render_unused_values(report, terminal.width, details=details, has_lists=has_lists)
     for line, style in lines:
         terminal.print(Text(line, LINE_STYLES[style]), soft_wrap=True)
-    if not has_lists:
-        if report.hits and (report.unevaluated or report.omissions.format_count()):
-            console.show("")
-        printing.show_summary(report.unevaluated, report.omissions, report.problems)
-        return
-    printing.show_unevaluated(report.unevaluated, details=details)
-    if details:
-        printing.show_lists(report.omissions.format_details())
-    printing.show_problems(report.problems, details=details)
-    if report.objects or report.unevaluated or report.omissions.format_count():
-        printing.show_last_line(report.unevaluated, report.omissions, report.problems)
+    if has_lists:
+        printing.show_lists(report.account, details=details, has_answer=bool(report.objects))
+    else:
+        printing.show_summary(report.account, follows_list=bool(report.hits))
 
 
 def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
     """Print on standard error what a document has no place for."""
     for line in report.format_missing_programs():
         typer.echo(line, err=True)
-    printing.show_problems(report.problems, details=details)
+    printing.show_problems(report.account.problems, details=details)
     if output in ("sarif", "codequality"):
         if caveat := explain_unchecked(report.minors):
             console.warn(caveat)
         # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
-        unlisted = report.unevaluated if output == "codequality" else []
-        if text := printing.format_last_line(unlisted, report.omissions):
+        unlisted = report.account.unevaluated if output == "codequality" else []
+        if text := printing.format_last_line(unlisted, report.account):
             typer.echo(text, err=True)
 
 

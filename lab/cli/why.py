@@ -118,12 +118,12 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
-        printing.show_problems(selection.finder.problems, details=details)
+        printing.show_problems(selection.finder.account.problems, details=details)
     else:
         has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
     if caveat := explain_unchecked(minors):
         console.warn(caveat)
-    if has_errors or not all(problem.harmless for problem in selection.finder.problems):
+    if has_errors or selection.finder.account.has_errors:
         return EXIT_USAGE
     if not selection.records:
         source = "cluster" if live else ", ".join(paths)
@@ -147,7 +147,7 @@ def _explain_empty(selection: PodSelection, filters: Mapping[str, str | None], *
     wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
     if wanted:
         return f"no pod with {wanted}"
-    if live or selection.finder.unevaluated or selection.finder.omissions.excluded:
+    if live or selection.finder.account.unevaluated or selection.finder.account.excluded:
         return "no pod to explain"
     return NO_PODS
 
@@ -174,22 +174,13 @@ def _show_text(
         has_errors = _show_trees(selection, records, explainer, report, details=details)
     else:
         has_errors = _show_table(records, explainer, live=live)
-    unevaluated = selection.finder.unevaluated
-    problems = selection.finder.problems
-    omissions = selection.finder.omissions
-    if records and not details:
-        if name:
-            printing.show_unevaluated(entry for entry in unevaluated if _concerns(entry, name))
-        if unevaluated or omissions.format_count():
-            console.show("")
-        printing.show_summary(unevaluated, omissions, problems)
+    account = selection.finder.account
+    if details or not records:
+        printing.show_lists(account, details=details, has_answer=bool(records))
         return has_errors
-    printing.show_unevaluated(unevaluated, details=details)
-    if details:
-        printing.show_lists(omissions.format_details())
-    printing.show_problems(problems, details=details)
-    if records or unevaluated or omissions.format_count():
-        printing.show_last_line(unevaluated, omissions, problems)
+    if name:
+        printing.show_unevaluated(entry for entry in account.unevaluated if _concerns(entry, name))
+    printing.show_summary(account)
     return has_errors
 
 
@@ -260,8 +251,9 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
             own["live"] = asdict(report)
         return merge_encoded(encode_json(own), documents[record.case])
 
+    account = selection.finder.account
     # An entry that is no object, such as a chart, may contain the named workload.
-    unexplained = [entry for entry in selection.finder.unevaluated if not entry.subject or _concerns(entry, name)]
+    unexplained = [entry for entry in account.unevaluated if not entry.subject or _concerns(entry, name)]
     default_size = explainer.node_memory or DEFAULT_NODE_MEMORY
     console.show_json_lines(
         {
@@ -269,7 +261,7 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
             "unchecked_versions": list_unchecked(explainer.minors),
             "pods": map(encode_pod, selection.records),
             "unexplained": (encode_json(describe_unevaluated(entry)) for entry in unexplained),
-            **selection.finder.omissions.as_json(),
+            **account.describe_omissions(),
         }
     )
     return has_errors

@@ -94,13 +94,12 @@ class SourceText:
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A read error. It is ``harmless`` if it hides no pod, and then only reported."""
+    """An error of a parser, and the text in which it was found."""
 
     file: str
     line: int | None
     text: str
     source: SourceText | None = field(default=None, repr=False)
-    harmless: bool = False
 
     @property
     def is_template(self) -> bool:

@@ -14,9 +14,10 @@ from urllib.parse import quote, urlencode
 
 from lab.core.model import ParseError, UsageError
 from lab.core.version import parse_minor
-from lab.manifest.read import Item, Problem
+from lab.manifest.read import Item
 from lab.manifest.workloads import get_controller, get_mapping, get_namespace
 from lab.rules.quantities import parse_memory_bytes, parse_quantity
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 TOKEN_FILE = "/var/run/secrets/kubernetes.io/serviceaccount/token"
 PAGE = 500
@@ -146,8 +147,8 @@ class ClusterReader:
             ranges.setdefault(namespace, []).append({**value, "kind": "LimitRange"})
         return ranges
 
-    def list_items(self) -> Iterator[Item | Problem]:
-        """Yield workloads, ConfigMaps and unfinished pods, and a Problem for each resource that cannot be listed.
+    def list_items(self) -> Iterator[Item | Unjudged]:
+        """Yield workloads, ConfigMaps and unfinished pods, and an error for each resource that cannot be listed.
 
         A workload is skipped if its controller, which has the same template, was listed.
         """
@@ -155,7 +156,7 @@ class ClusterReader:
             try:
                 yield from self._list_resource(api, resource, kind)
             except KubectlError as error:
-                yield Problem("cluster", None, str(error))
+                yield Unjudged(Gap.UNREADABLE, "cluster", error=str(error))
 
     def _list_resource(self, api: str, resource: str, kind: str) -> Iterator[Item]:
         _, _, api_version = api.partition("/")

@@ -1,13 +1,13 @@
 """Find the workloads of an input, and account for all that may lead to further pods.
 
-Every file and object is evaluated, has no sign of a pod, or is recorded as a problem or as not evaluated.
+Every file and object is evaluated, has no sign of a pod, or has an entry in the account.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -29,13 +29,13 @@ from lab.tools import fragments
 from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
 from lab.tools.helm import charts
 from lab.tools.pods.fields import find_unknown_fields
-from lab.tools.pods.recorder import Recorder
+from lab.tools.pods.recorder import Recorder, describe_problem
 from lab.tools.pods.scope import Placement, Scopes
 from lab.tools.reader.listing import is_manifest, may_create_pods
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
+from lab.tools.unjudged.account import InputAccount
 from lab.tools.unjudged.exclusions import format_exclusion
 from lab.tools.unjudged.gaps import Gap, Unjudged
-from lab.tools.unjudged.unevaluated import Omissions
 
 if TYPE_CHECKING:
     from lab.tools.pods.outputs import RenderedInput, RenderedUnit, Served
@@ -60,9 +60,8 @@ class PodFinder:
         self._reader = reader = reader or InputReader(InputSelection())
         self.listing = reader.listing
         self.exclusions = self.listing.exclusions
-        self.omissions = Omissions(self.exclusions.paths)
+        self.account = InputAccount(self.exclusions.paths, dict.fromkeys(self.listing.unreadable))
         self.charts = reader.known_charts
-        self.problems = list(self.listing.problems)
         self._repositories = Repositories(self.listing.paths)
         self._sources: list[tuple[Item, list[GitSource]]] = []
         self._kustomizations = reader.kustomizations
@@ -75,7 +74,8 @@ class PodFinder:
             self.rendering = outputs.RenderedInput(reader, releases, served or {})
             for unit in self.rendering.units:
                 self.scopes.add_unit(unit.root, unit.workload_files, is_chart=unit.is_chart)
-        self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes)
+        self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes, self.account)
+        self._broken_templates: set[tuple[str, Gap]] = set()
         self._count = 0
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
@@ -93,11 +93,6 @@ class PodFinder:
         self._skip_sources()
         self.recorder.update_releases()
 
-    @property
-    def unevaluated(self) -> Collection[Unjudged]:
-        """What was not evaluated so far."""
-        return self.recorder.entries
-
     def _account_for_file(self, opened: InputText | Unjudged | None) -> Iterator[InputText]:
         """Yield the text of a file, or record why it has none."""
         if isinstance(opened, InputText):
@@ -107,9 +102,7 @@ class PodFinder:
         elif opened and opened.gap is Gap.OTHER_FORMAT:
             self.recorder.add_file(opened.file, opened.gap)
         elif opened:
-            self.problems.append(Problem(opened.file, None, opened.error, harmless=opened.gap is Gap.NO_OBJECT))
-            if opened.gap is Gap.NO_OBJECT:
-                self.omissions.unparsed.add(opened.file)
+            self.account.add(replace(opened, gap=Gap.UNREADABLE) if opened.gap is Gap.EMPTY else opened)
 
     def _open_rendered(self) -> Iterator[InputText]:
         units = self.rendering.units if self.rendering else []
@@ -131,7 +124,7 @@ class PodFinder:
         for entry in accounting.describe(templates, unit.by_source, excluded, command):
             # The input may be only a part of the chart.
             if self.listing.has(entry.file) or self.listing.has(os.path.join(unit.root, charts.CHART_FILE)):
-                self.recorder.add(entry)
+                self.account.add(entry)
 
     def _skip_sources(self) -> None:
         """A GitRepository of Flux may come after the objects that refer to it."""
@@ -140,9 +133,7 @@ class PodFinder:
                 self.recorder.add_object(item, Gap.GIT_SOURCE)
             elif any(is_customized(source, item.file) for source in sources):
                 self.recorder.add_object(item, Gap.OVERRIDES)
-        for entry in list(self.recorder.entries):
-            if entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file):
-                del self.recorder.entries[entry]
+        self.account.discard(lambda entry: entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file))
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
@@ -161,7 +152,7 @@ class PodFinder:
         if not fragments.has_sign_of_pods(text):
             return False
         if fragments.is_test(file) and not self._is_named(file):
-            self.omissions.tests[file] = None
+            self.account.add(Unjudged(Gap.TEST, file))
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
             self.recorder.add_file(file, Gap.CODE)
         elif not file.lower().endswith(SUFFIXES) and not file.endswith(".jsonnet") and _is_plain_manifest(text):
@@ -199,17 +190,18 @@ class PodFinder:
         document = problem.source.text if problem.source else source.text
         is_relevant = fragments.RELEVANT.search(source.text) is not None
         may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
-        problem = replace(problem, harmless=not (source.named or may_have_pod))
-        if problem.harmless and is_relevant and _may_change_pod(document):
-            self.recorder.add_file(source.file, Gap.TEMPLATE)
-        if problem.harmless:
-            self.omissions.unparsed.add(source.file)
+        entry = describe_problem(problem)
+        if not (source.named or may_have_pod):
+            entry = replace(entry, gap=Gap.NO_OBJECT)
+            if is_relevant and _may_change_pod(document):
+                self.recorder.add_file(source.file, Gap.TEMPLATE)
         elif not source.named:
-            problem = replace(problem, text=f"{problem.text}; to skip it, add {format_exclusion(source.file)}")
-        last = self.problems[-1] if self.problems else None
-        is_repeated = last and last.is_template and (last.file, last.harmless) == (problem.file, problem.harmless)
-        if not (problem.is_template and is_repeated):
-            self.problems.append(problem)
+            entry = replace(entry, error=f"{entry.error}; to skip it, add {format_exclusion(source.file)}")
+        if problem.is_template:
+            if (entry.file, entry.gap) in self._broken_templates:
+                return
+            self._broken_templates.add((entry.file, entry.gap))
+        self.account.add(entry)
 
     def is_chart_template(self, file: str) -> bool:
         """Return whether a file is a template that Helm has yet to render."""
@@ -238,16 +230,16 @@ class PodFinder:
         try:
             matches = [match for match in search(item) if isinstance(match, Workload)]
         except UsageError as error:
-            self.problems.append(Problem(item.file, item.first_line, str(error)))
+            self.account.add_error(item.file, item.first_line, str(error))
             return
-        for workload in self.account(item, matches):
+        for workload in self.account_for(item, matches):
             if message := find_structure_error(workload.spec):
-                self.problems.append(Problem(*workload.location, f"{workload.title}: {message}"))
+                self.account.add_error(*workload.location, f"{workload.title}: {message}")
             else:
                 self._count += 1
                 yield replace(workload, number=self._count, minors=minors)
 
-    def account(self, item: Item, matches: Sequence[Workload], *, is_evaluated: bool = False) -> list[Workload]:
+    def account_for(self, item: Item, matches: Sequence[Workload], *, is_evaluated: bool = False) -> list[Workload]:
         """Return the complete workloads among an object's matches, and record whatever else it may lead to.
 
         ``is_evaluated`` means that the caller has evaluated partial or embedded pod specs of the object.
@@ -268,7 +260,7 @@ class PodFinder:
             return []
         elif kind is None and fragments.is_chart_test(obj) and not self._is_named(item.file):
             if fragments.mentions_pods(obj):
-                self.omissions.tests[item.file] = None
+                self.account.add(Unjudged(Gap.TEST, item.file))
             return []
         is_context = self.scopes.add(item, kind)
         if kind == "Pod" and _is_stored_pod(matches):

@@ -45,14 +45,14 @@ def place_workloads(finder: PodFinder, workloads: Sequence[Workload]) -> list[Wo
 
 def require_workloads(finder: PodFinder, found: Sequence[Workload], placed: Sequence[Workload], source: str) -> None:
     """Raise UsageError if a part of the input is unreadable, or if no workload is left."""
-    errors = [text for text, is_harmless in format_problems(finder.problems) if not is_harmless]
+    errors = [text for text, is_harmless in format_problems(finder.account.problems) if not is_harmless]
     if errors:
         raise UsageError("\n".join(errors))
     if found and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
     if not placed:
         lines = [f"{source}: {NO_PODS}"]
-        lines += [line for line, _ in format_groups(finder.unevaluated)]
-        if suggestion := suggest_rendering(finder.unevaluated):
+        lines += [line for line, _ in format_groups(finder.account.unevaluated)]
+        if suggestion := suggest_rendering(finder.account.unevaluated):
             lines += ["", suggestion.strip()]
         raise UsageError("\n".join(lines))

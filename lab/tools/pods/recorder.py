@@ -7,24 +7,32 @@ import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from lab.manifest.read import Item, format_argument
+from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.workloads import Object, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
 from lab.tools.helm import charts
 from lab.tools.pods.scope import Located, Scopes
 from lab.tools.reader.listing import is_manifest
 from lab.tools.reader.walk import InputReader
-from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from lab.tools.unjudged.account import InputAccount
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, TEMPLATE, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.pods.outputs import RenderedInput, RenderedUnit
 
 
 class Recorder:
-    """The ``entries`` of a subcommand, in input order. Objects outside of the selected namespace get none."""
+    """Adds the entries of a subcommand to its account. Objects outside of the selected namespace get none."""
 
-    def __init__(self, subcommand: str, reader: InputReader, rendering: RenderedInput | None, scopes: Scopes) -> None:
-        self.entries: dict[Unjudged, None] = {}
+    def __init__(
+        self,
+        subcommand: str,
+        reader: InputReader,
+        rendering: RenderedInput | None,
+        scopes: Scopes,
+        account: InputAccount,
+    ) -> None:
+        self._account = account
         self.flux = releases.FluxTargets()
         self._charts = reader.known_charts
         self._kustomizations = reader.kustomizations
@@ -36,13 +44,9 @@ class Recorder:
         self._render_flag = " --render" if rendering else ""
         self._releases: dict[Unjudged, Item] = {}
 
-    def add(self, entry: Unjudged) -> None:
-        """Record an entry, once."""
-        self.entries[entry] = None
-
     def add_folder(self, folder: Unjudged) -> None:
         """Record a directory that is read only if an argument names it."""
-        self.add(replace(folder, command=f"{self._lab} {_quote(folder.file)}{self._render_flag}"))
+        self._account.add(replace(folder, command=f"{self._lab} {_quote(folder.file)}{self._render_flag}"))
 
     def add_file(self, file: str, gap: Gap) -> None:
         """Record a file, or the chart that it is a part of."""
@@ -50,7 +54,7 @@ class Recorder:
         chart = self._charts.find(os.path.dirname(file))
         if chart is None or not (is_manifest(file) or self._charts.is_part(file, chart)):
             for_all = command if gap is Gap.CODE else ""
-            self.add(Unjudged(gap, file, command=command, for_all=for_all))
+            self._account.add(Unjudged(gap, file, command=command, for_all=for_all))
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
@@ -58,9 +62,9 @@ class Recorder:
             self.add_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
-            self.add(Unjudged(gap, file, command=self.format_rendering(chart, f"--values={file}")))
+            self._account.add(Unjudged(gap, file, command=self.format_rendering(chart, f"--values={file}")))
         else:
-            self.add(Unjudged(gap, file, command=command))
+            self._account.add(Unjudged(gap, file, command=command))
 
     def _format_file_command(self, file: str, gap: Gap) -> str:
         if gap is Gap.NOT_ENTERED:
@@ -79,15 +83,15 @@ class Recorder:
             flags = ["--kube-version=VERSION"]
         elif entry.gap in (Gap.CHART_FAILED, Gap.EMPTY):
             flags = ["--values=VALUES.yaml"]
-        self.add(replace(entry, command=self.format_rendering(chart, *flags)))
+        self._account.add(replace(entry, command=self.format_rendering(chart, *flags)))
 
     def add_kustomization(self, root: str) -> None:
         """Record a kustomization, unless it was built."""
         if self._kustomizations.is_component(root):
-            self.add(Unjudged(Gap.COMPONENT, root, "component"))
+            self._account.add(Unjudged(Gap.COMPONENT, root, "component"))
         elif entry := self._find_failure(root, KUSTOMIZATION):
             would_fail_again = entry.gap in (Gap.BUILD_FAILED, Gap.EMPTY) and not self._kustomizations.needs_flags(root)
-            self.add(
+            self._account.add(
                 replace(entry, command="" if would_fail_again else self._pipe(self._kustomizations.format_build(root)))
             )
 
@@ -102,7 +106,7 @@ class Recorder:
         """Record an object that may create, change or reject pods."""
         if self._scopes.is_selected(item.file, get_namespace(item.value)):
             command = self._format_dry_run() if gap is Gap.ADMISSION else self._live
-            self.add(_describe_object(item, gap, command))
+            self._account.add(_describe_object(item, gap, command))
 
     def _format_dry_run(self) -> str:
         arguments = [format_argument(path) for path in self._paths]
@@ -118,7 +122,7 @@ class Recorder:
 
     def _add_located(self, obj: Located, gap: Gap, command: str) -> None:
         subject = _read_subject(obj)
-        self.add(
+        self._account.add(
             Unjudged(
                 gap,
                 obj.file,
@@ -140,19 +144,19 @@ class Recorder:
             source = _quote(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
         entry = _describe_object(item, Gap.FIELD, command)
-        self.add(replace(entry, line=line, title=f"{entry.title}: {message}"))
+        self._account.add(replace(entry, line=line, title=f"{entry.title}: {message}"))
 
     def add_release(self, item: Item) -> None:
         """Record a Helm release that a controller installs."""
         if self._scopes.is_selected(item.file, get_namespace(item.value)):
             entry = self._describe_release(item)
             self._releases[entry] = item
-            self.add(entry)
+            self._account.add(entry)
 
     def update_releases(self) -> None:
         """Describe the releases again, because a Kustomization of Flux may come after those that it deploys."""
         updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
-        self.entries = {updated.get(entry, entry): None for entry in self.entries}
+        self._account.entries = {updated.get(entry, entry): None for entry in self._account.entries}
 
     def _describe_release(self, item: Item) -> Unjudged:
         inclusions = self._kustomizations.find_inclusions(item.file)
@@ -170,6 +174,12 @@ class Recorder:
 
     def _pipe(self, command: str) -> str:
         return f"{command} | {self._lab} -"
+
+
+def describe_problem(problem: Problem) -> Unjudged:
+    """Return the entry for an error of a parser."""
+    noun = TEMPLATE if problem.is_template else "file"
+    return Unjudged(Gap.UNREADABLE, problem.file, noun, problem.text, line=problem.line)
 
 
 def _quote(path: str) -> str:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from lab.core.model import UsageError
 from lab.core.texts import read_if_possible
-from lab.manifest.read import Problem, identify_file
+from lab.manifest.read import identify_file
 from lab.tools import fragments
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
 from lab.tools.reader.build_parts import Builds
@@ -50,8 +50,7 @@ def read_parts(reader: InputReader) -> InputParts:
         if isinstance(part, ObjectPart) and copies:
             part = replace(part, original=copies.get((part.item.file, part.line), ""))
         parts.append(part)
-    parts += [*built, *reader.charts.gaps, *reader.list_unentered(_has_manifest)]
-    parts += [Unjudged(Gap.UNREADABLE, entry.file, "folder", entry.text) for entry in reader.listing.problems]
+    parts += [*built, *reader.charts.gaps, *reader.list_unentered(_has_manifest), *reader.listing.unreadable]
     charts = reader.charts.inputs
     if not reader.selection.renders:
         parts += [Unjudged(Gap.NOT_RENDERED, entry.folder, CHART) for entry in charts]
@@ -109,14 +108,16 @@ class _Files:
             return [Unjudged(Gap.OTHER_FORMAT, file)]
         if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
             return []
-        documents = list(self._reader.parse(opened))
-        if any(isinstance(document, Problem) for document in documents) and not self._must_parse(text, listed):
-            documents = [replace(own, harmless=True) if isinstance(own, Problem) else own for own in documents]
         unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
         forced = selected if selected in namespaces else namespaces[0]
-        if parts := list(list_parts(documents, unit, self._choose_role(listed), selected, forced)):
+        parts = list(list_parts(self._reader.parse(opened), unit, self._choose_role(listed), selected, forced))
+        errors = [part for part in parts if isinstance(part, Unjudged)]
+        if errors and not self._must_parse(text, listed):
+            objects = [part for part in parts if isinstance(part, ObjectPart)]
+            return [replace(errors[0], gap=Gap.NO_OBJECT, error="not YAML"), *objects]
+        if parts:
             return parts
         if self._may_be_values(listed):
             return [Unjudged(Gap.VALUES_UNUSED, file, "values file")]

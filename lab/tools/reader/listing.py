@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.texts import format_file_name, is_binary, read_if_possible, read_text
-from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
+from lab.manifest.read import MANIFEST_SUFFIXES, find_files, identify_file
 from lab.tools.fragments import has_sign_of_pods, is_documentation, is_test
 from lab.tools.kustomize.kustomizations import NAMES
 from lab.tools.unjudged.exclusions import Exclusions
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 ANY_SUFFIX = ("",)
 ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
@@ -35,7 +36,7 @@ class Listing:
         self._streams: dict[str, str] = {}
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
-        self.problems: list[Problem] = []
+        self.unreadable: list[Unjudged] = []
         for path in paths:
             if os.path.isdir(path):
                 for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
@@ -83,7 +84,7 @@ class Listing:
         if self.exclusions.exclude(error.filename, is_directory=True):
             return
         file = format_file_name(error.filename)
-        self.problems.append(Problem(file, None, f"cannot be read: {error.strerror}"))
+        self.unreadable.append(Unjudged(Gap.UNREADABLE, file, "folder", f"cannot be read: {error.strerror}"))
 
 
 def is_manifest(file: str) -> bool:

@@ -49,7 +49,7 @@ def list_parts(
     has_error = False
     for document in documents:
         if isinstance(document, Problem):
-            if not (has_error and (document.is_template or document.harmless)):
+            if not (has_error and document.is_template):
                 yield _describe_error(document, unit)
             has_error = True
         elif _is_meant_as_object(document):
@@ -75,8 +75,6 @@ def read_rendered(text: str, file: str) -> list[Item | Problem]:
 
 def _describe_error(problem: Problem, unit: DeployedUnit) -> Unjudged:
     """Return the part for an error. The parser can quote a Secret or a password that it stumbles over."""
-    if problem.harmless:
-        return Unjudged(Gap.NO_OBJECT, problem.file, error="not YAML", line=problem.line)
     if problem.is_template and not unit.is_rendered:
         return Unjudged(Gap.TEMPLATE, problem.file, line=problem.line)
     is_secret = problem.source is not None and _SECRET.search(problem.source.text) is not None

@@ -10,15 +10,16 @@ from dataclasses import dataclass, field, replace
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import Problem, format_argument
+from lab.manifest.read import format_argument
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.admission.versions import LAST_CHECKED, explain_unchecked, list_unchecked
 from lab.tools.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, SourceLine
 from lab.tools.scan.facts import EMPTY_BLOCK, select_column
 from lab.tools.scan.producers import RUNNER
-from lab.tools.unjudged.gaps import Gap, Unjudged
-from lab.tools.unjudged.unevaluated import Omissions, describe_unevaluated, format_count, format_remedy
+from lab.tools.unjudged.account import InputAccount
+from lab.tools.unjudged.gaps import Gap
+from lab.tools.unjudged.unevaluated import describe_unevaluated, format_count, format_remedy
 
 Line = tuple[str, str]
 """A line of output and its style: affected, possible, fine, fix or plain."""
@@ -124,9 +125,7 @@ class Report:
     """
 
     diagnoses: list[ScanDiagnosis] = field(default_factory=list)
-    problems: list[Problem] = field(default_factory=list)
-    unevaluated: list[Unjudged] = field(default_factory=list)
-    omissions: Omissions = field(default_factory=Omissions)
+    account: InputAccount = field(default_factory=InputAccount)
     files: int = 0
     objects: int = 0
     other_namespaces: int = 0
@@ -144,7 +143,7 @@ class Report:
     @property
     def unused_values(self) -> list[tuple[str, str]]:
         """Those values files with the command that scans each, unless they are listed as not evaluated."""
-        listed = {entry.file for entry in self.unevaluated}
+        listed = {entry.file for entry in self.account.unevaluated}
         flags = [f"--namespace={self.namespace}"] if self.namespace else []
         if self.minor is not None:
             flags.append(f"--cluster-version=1.{self.minor}")
@@ -175,11 +174,6 @@ class Report:
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.warning]
 
     @property
-    def is_incomplete(self) -> bool:
-        """Whether an unreadable input may be affected."""
-        return any(not problem.harmless for problem in self.problems)
-
-    @property
     def found_nothing(self) -> bool:
         """Whether there was nothing to read: no file, an empty cluster, or no object in the namespace."""
         return not (self.objects or self.diagnoses) and (not self.files or bool(self.other_namespaces))
@@ -187,7 +181,7 @@ class Report:
     @property
     def exit_code(self) -> int:
         """2 for unreadable or missing input, 1 if anything is or may be affected, otherwise 0."""
-        if self.is_incomplete or self.found_nothing:
+        if self.account.has_errors or self.found_nothing:
             return EXIT_USAGE
         return EXIT_FALSIFIED if self.hits else EXIT_OK
 
@@ -198,13 +192,13 @@ class Report:
     def format_headline(self) -> str:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
         text, _ = self.summarize()
-        if self.hits or not self.unevaluated:
+        if self.hits or not self.account.unevaluated:
             return text
-        return " ".join([*self.format_missing_programs(), text, format_count(self.unevaluated)])
+        return " ".join([*self.format_missing_programs(), text, format_count(self.account.unevaluated)])
 
     def format_missing_programs(self) -> list[str]:
         """Return a line for each program that ``--render`` needed and could not use. They precede the answer."""
-        missing = [entry for entry in self.unevaluated if entry.gap is Gap.TOOL_MISSING]
+        missing = [entry for entry in self.account.unevaluated if entry.gap is Gap.TOOL_MISSING]
         return sorted({f"NOT RENDERED: {format_remedy(entry)}" for entry in missing})
 
     def summarize(self) -> Line:
@@ -242,7 +236,7 @@ class Report:
         text = f"{evaluated} in {place}"
         if self.default_charts:
             text += f", with only the default values of {count(len(self.default_charts), 'chart')}"
-        if self.is_incomplete:
+        if self.account.has_errors:
             return f"INCOMPLETE: nothing is affected in the readable input ({text}).", "possible"
         if self.later_hits:
             return self._describe_upgrade(), "possible"
@@ -254,9 +248,9 @@ class Report:
         good_news = "Not affected"
         if list_unchecked(self.minors):
             good_news += f" by the rules of 1.{LAST_CHECKED}"
-        if self.unevaluated and counts:
+        if self.account.unevaluated and counts:
             return f"{good_news} in what was evaluated: {text}.", "possible"
-        if self.unevaluated:
+        if self.account.unevaluated:
             return f"Cannot tell: {text}.", "possible"
         if not self.objects:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
@@ -314,12 +308,12 @@ class Report:
             "causes": [cause.as_json() for cause in self.group_by_cause(self.diagnoses)],
             "findings": [self._flatten(diagnosis) for diagnosis in self.diagnoses],
             "problems": [
-                {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.text)}
-                for problem in self.problems
+                {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.error)}
+                for problem in self.account.problems
             ],
             "unused_values": [{"file": file, "command": command} for file, command in self.unused_values],
-            "not_evaluated": list(map(describe_unevaluated, self.unevaluated)),
-            **self.omissions.as_json(),
+            "not_evaluated": list(map(describe_unevaluated, self.account.unevaluated)),
+            **self.account.describe_omissions(),
         }
 
     def _flatten(self, diagnosis: ScanDiagnosis) -> JSON:
@@ -352,9 +346,9 @@ class Report:
         return ", ".join(f"{number} of {count(total, noun)}" for number, total, noun in kinds if number)
 
     def _explain_empty(self) -> str:
-        if self.problems:
+        if self.account.problems:
             return "see the errors"
-        if self.omissions.excluded and not self.files:
+        if self.account.excluded and not self.files:
             return "--exclude leaves no YAML, JSON or TOML file"
         if self.other_namespaces:
             return f"none of {count(self.other_namespaces, 'object')} is in namespace {self.namespace}"

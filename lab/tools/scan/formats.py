@@ -13,12 +13,11 @@ from urllib.parse import quote
 from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import Problem
 from lab.tools.scan.answer import Culprit, Report, format_subject, list_causes
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.messages import describe_rule, format_message, format_overlays, join_fixes
-from lab.tools.unjudged.gaps import Unjudged
-from lab.tools.unjudged.unevaluated import format_advice, format_count, format_entry, get_heading
+from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.unjudged.unevaluated import format_advice, format_count, format_entry, format_omissions, get_heading
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
@@ -37,16 +36,22 @@ def render_markdown(report: Report) -> str:
     if cure := report.suggest_cure():
         description, command = cure
         rows += ["", description, "", f"    {command}"]
-    for problem in report.problems:
-        text = escape_literal(printable(str(problem)))
+    for problem in report.account.problems:
+        text = escape_literal(format_entry(problem))
         rows += ["", f"Could not be read: {text}"]
-    if report.unevaluated:
-        rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
-    for entry in report.unevaluated:
+    if report.account.unevaluated:
+        rows += [
+            "",
+            f"**{format_count(report.account.unevaluated)}**",
+            "",
+            "| where | why | command |",
+            "|:--|:--|:--|",
+        ]
+    for entry in report.account.unevaluated:
         rows.append(_render_unevaluated_row(entry))
     if files := [printable(file) for file, _ in report.unused_values]:
         rows += ["", escape_literal(f"These values files were not used: {', '.join(files)}")]
-    if omitted := report.omissions.format_count():
+    if omitted := format_omissions(report.account):
         rows += ["", omitted]
     return "\n".join(rows)
 
@@ -94,17 +99,17 @@ def render_sarif(report: Report, version: str) -> JSON:
         "version": version,
         "rules": [{"id": rule, "shortDescription": {"text": text}} for rule, text in rules.items()],
     }
-    errors = [_notify_of_problem(problem) for problem in report.problems]
-    skipped = [_notify_of_unevaluated(entry) for entry in report.unevaluated]
-    invocation = {"executionSuccessful": not report.is_incomplete, "toolExecutionNotifications": errors + skipped}
+    errors = [_notify_of_problem(problem) for problem in report.account.problems]
+    skipped = [_notify_of_unevaluated(entry) for entry in report.account.unevaluated]
+    invocation = {"executionSuccessful": not report.account.has_errors, "toolExecutionNotifications": errors + skipped}
     run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
     return {"$schema": _SCHEMA, "version": "2.1.0", "runs": [run]}
 
 
-def _notify_of_problem(problem: Problem) -> JSON:
+def _notify_of_problem(problem: Unjudged) -> JSON:
     return {
-        "level": "note" if problem.harmless else "error",
-        "message": {"text": printable(problem.text)},
+        "level": "error" if problem.gap is Gap.UNREADABLE else "note",
+        "message": {"text": printable(problem.error)},
         "locations": [_locate(problem.file, problem.line)],
     }
 

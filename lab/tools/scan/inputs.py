@@ -26,6 +26,7 @@ from lab.tools.fragments import EMBEDDED, RELEVANT
 from lab.tools.helm import charts
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
+from lab.tools.pods.recorder import describe_problem
 from lab.tools.reader.listing import Listing
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
 from lab.tools.scan.answer import Report
@@ -54,9 +55,7 @@ class Scan:
         minor = None if version is None else parse_minor(version)
         self._minors = AFFECTED_MINORS if minor is None else (minor,)
         self._finder = PodFinder(reader, "scan", versions=[f"1.{own}.0" for own in self._minors])
-        self.report = Report(
-            minor=minor, namespace=namespace, problems=self._finder.problems, omissions=self._finder.omissions
-        )
+        self.report = Report(minor=minor, namespace=namespace, account=self._finder.account)
         self._templates = templates
         self._pods = PodDiagnoses(self._finder, self.report)
         self._rendered = RenderedFindings(self._finder, self.report)
@@ -163,7 +162,7 @@ class Scan:
 
         named = NamedChart(chart, values, self._minors, self._selection)
         if named.refusal:
-            self.report.problems.append(Problem(chart, None, named.refusal, harmless=True))
+            self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
         if not values:
             self._note_default_values(chart)
         file = f"{HELM}{chart}"
@@ -171,7 +170,7 @@ class Scan:
         self._finder.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
-            self._finder.recorder.add(entry)
+            self.report.account.add(entry)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -185,13 +184,13 @@ class Scan:
             self.report.minor = parse_minor(cluster.get_version())
             ranges = cluster.list_limit_ranges()
         except KubectlError as error:
-            self.report.problems.append(Problem("cluster", None, str(error)))
+            self.report.account.add_error("cluster", None, str(error))
             return
         self._pods.cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
         self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(POLICY, self.report.minor)
         for item in cluster.list_items():
-            if isinstance(item, Problem):
-                self.report.problems.append(item)
+            if isinstance(item, Unjudged):
+                self.report.account.add(item)
                 continue
             namespace = str(get_mapping(item.value, "metadata").get("namespace"))
             context = tuple(ranges.get(namespace, ()))
@@ -212,7 +211,7 @@ class Scan:
             for place in self._pods.places:
                 self._finder.place(*place)
             self._finder.skip_context()
-        self.report.unevaluated = list(filter(self._may_hide_findings, self._finder.unevaluated))
+        self.report.account.discard(lambda entry: not self._may_hide_findings(entry))
         return self.report
 
     def _may_hide_findings(self, entry: Unjudged) -> bool:
@@ -244,8 +243,11 @@ class Scan:
             return parsed
         if runners and parent is None:
             self.report.objects += 1
-        self.report.problems += [entry for entry in runners if isinstance(entry, Problem)]
-        self._pods.gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
+        for entry in runners:
+            if isinstance(entry, Runner):
+                self._pods.gitlab.runners.append(entry)
+            else:
+                self.report.account.add(describe_problem(entry))
         return ()
 
     def _add_object(self, item: Item) -> None:
@@ -256,7 +258,7 @@ class Scan:
         before = self._pods.count + len(self._pods.gitlab.runners)
         matches = self._add_item(item)
         is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
-        for workload in self._finder.account(item, matches, is_evaluated=is_evaluated):
+        for workload in self._finder.account_for(item, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
             for error in find_field_errors(workload.spec):
@@ -279,7 +281,7 @@ class Scan:
                     path, text = match
                     self._add_embedded(item, path, text, namespace)
         except UsageError as error:
-            self.report.problems.append(Problem(item.file, item.line(), str(error)))
+            self.report.account.add_error(item.file, item.line(), str(error))
         return workloads
 
     def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:

@@ -12,7 +12,6 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.core.texts import printable
 from lab.manifest.read import (
-    Problem,
     format_path,
 )
 from lab.manifest.workloads import Object, Workload
@@ -23,6 +22,7 @@ from lab.tools.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster, diagnose, format_title
 from lab.tools.scan.facts import is_running
 from lab.tools.scan.gitlab.context import Place, RunnerContext
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 _CERTAINTY = {False: 0, None: 1, True: 2}
 
@@ -138,9 +138,9 @@ class PodDiagnoses:
             if workload.context:
                 # If the pod spec can be read alone, the error is in a LimitRange.
                 if diagnosis := self._diagnose(replace(workload, context=()), **options):
-                    self._report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
+                    self._report.account.add_error(item.file, item.line(), f"LimitRange: {error}")
                 return diagnosis
-            self._report.problems.append(_describe_invalid_spec(workload, error))
+            self._report.account.add(_describe_invalid_spec(workload, error))
             return None
         if "status" in workload.owner and is_running(workload, live="live" in options):
             self._report.pods += 1
@@ -154,8 +154,8 @@ class PodDiagnoses:
         self._results.append(adjust_to_cluster(diagnosis, self._report.minor, cured=cured))
 
 
-def _describe_invalid_spec(workload: Workload, error: ParseError) -> Problem:
-    """Point to the invalid quantity of a pod spec, or else to the spec."""
+def _describe_invalid_spec(workload: Workload, error: ParseError) -> Unjudged:
+    """Return an error that points to the invalid quantity of a pod spec, or else to the spec."""
     spec: Any = workload.spec
     path = workload.path
     cause = f"invalid pod spec: {error}"
@@ -164,7 +164,7 @@ def _describe_invalid_spec(workload: Workload, error: ParseError) -> Problem:
         path = (*path, *quantity_path)
         cause = f"{format_path(path)} is not a Kubernetes quantity: {quantity!r}"
     title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
-    return Problem(workload.item.file, workload.item.line(path), f"{title}: {cause}")
+    return Unjudged(Gap.UNREADABLE, workload.item.file, error=f"{title}: {cause}", line=workload.item.line(path))
 
 
 def _select_affected(variants: Sequence[Workload]) -> Workload:

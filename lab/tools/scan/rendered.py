@@ -110,7 +110,7 @@ class RenderedFindings:
         self._report.diagnoses = kept
         for entry in entries:
             if isinstance(entry, Unjudged):
-                self._finder.recorder.add(entry)
+                self._report.account.add(entry)
             elif entry.location not in decided:
                 kept.append(adjust_to_cluster(entry, self._report.minor))
 

@@ -33,7 +33,7 @@ _JOB_PODS = (
 
 def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]:
     """Yield the report wrapped to ``width``. Paths and commands are never broken."""
-    if report.is_incomplete and not (report.objects or report.unevaluated):
+    if report.account.has_errors and not (report.objects or report.account.unevaluated):
         # Only the errors are printed.
         return
     for line in report.format_missing_programs():

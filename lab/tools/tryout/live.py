@@ -26,12 +26,12 @@ class Live:
         versions = [f"1.{dry_run.read_minor(self.kubectl_flags)}.0"] if flags.render else []
         finder = PodFinder(InputReader(flags.select_input()), "try", (ACCOUNT, "Namespace"), versions=versions)
         workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
-        show_problems(finder.problems)
+        show_problems(finder.account.problems)
         warn_about_unused_patterns(finder.exclusions)
         if flags.namespace:
             workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
         code = dry_run.dry_run(workloads, self.kubectl_flags, finder.scopes.objects)
-        skipped = [entry for entry in finder.unevaluated if entry.gap is not Gap.ADMISSION]
-        show_unevaluated(skipped)
-        show_last_line(skipped, finder.omissions)
+        finder.account.discard(lambda entry: entry.gap is Gap.ADMISSION)
+        show_unevaluated(finder.account.unevaluated)
+        show_last_line(finder.account)
         return code

@@ -31,11 +31,6 @@ class TryInput:
     unmeasured: Sequence[Unmeasured]
     finder: PodFinder
 
-    @property
-    def has_errors(self) -> bool:
-        """Whether a part that may have a pod cannot be read."""
-        return any(not problem.harmless for problem in self.finder.problems)
-
     def require_anything(self) -> None:
         """Raise UsageError unless it has a pod. Call this if it has turned out to have no object."""
         require_workloads(self.finder, self.workloads, self.workloads, self.finder.listing.name)
@@ -66,7 +61,7 @@ def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges:
         require_workloads(finder, found, placed, finder.listing.name)
     finder.skip_context()
     unreadable = {part.file for part in objects.parts if isinstance(part, Unjudged) and part.gap.fails()}
-    show_problems(problem for problem in finder.problems if problem.file not in unreadable)
+    show_problems(problem for problem in finder.account.problems if problem.file not in unreadable)
     warn_about_unused_patterns(finder.exclusions)
     elsewhere = [] if placed else found
     unmeasured = [Unmeasured(workload, "it is not in the namespace of -n", EXIT_USAGE) for workload in elsewhere]
@@ -77,5 +72,5 @@ def _explain_lack_of_objects(objects: InputParts, finder: PodFinder, found: Sequ
     """Raise UsageError with the reasons of the check, unless the search for pods has any of its own."""
     parts = [own if isinstance(own, Unjudged) else own.leave_unjudged(own.gap) for own in objects.parts if own.gap]
     lines = [f"  {describe_unjudged(part)}: {WORDS[part.gap].reason}" for part in parts]
-    if lines and not (found or finder.unevaluated or finder.problems):
+    if lines and not (found or finder.account.unevaluated or finder.account.problems):
         raise UsageError("\n".join([f"{finder.listing.name}: no object can be judged as it is:", *lines]))

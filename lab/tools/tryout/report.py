@@ -55,13 +55,13 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
     _show_invalid(plan, checked)
     codes = [code for ran in results for code in _show_group(trial, ran, changes)]
     errors = _list_errors(plan, results)
-    has_errors = source.has_errors and not trial.flags.allows_unjudged
+    has_errors = source.finder.account.has_errors and not trial.flags.allows_unjudged
     if has_errors:
         errors.append("a file that may have a pod cannot be read: correct it, or add --allow-unjudged")
     for message in errors:
         console.print_error(message)
     unmeasured.show(missing, checked.judged, errors)
-    show_unevaluated(entry for entry in source.finder.unevaluated if entry.gap in ABOUT_PODS)
+    show_unevaluated(entry for entry in source.finder.account.unevaluated if entry.gap in ABOUT_PODS)
     failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
     fails = trial.flags.strict and bool(failures)
     if fails:

@@ -9,6 +9,7 @@ from lab.manifest.workloads import Title
 
 CHART = "Helm chart"
 KUSTOMIZATION = "kustomization"
+TEMPLATE = "template"
 
 
 class Gap(enum.Enum):
@@ -59,6 +60,10 @@ class Gap(enum.Enum):
     FIELD = enum.auto()
     SCOPE = enum.auto()
     ADMISSION = enum.auto()
+    TEST = enum.auto()
+    """A test that mentions pods. Nothing deploys those."""
+    PARTLY_READ = enum.auto()
+    """The answer stands without the rest, such as a version that the ``kubeVersion`` of a chart excludes."""
 
     def fails(self, *, allows_unjudged: bool = False) -> bool:
         """Return whether it fails the check. ``--allow-unjudged`` excuses only facts about the input."""

@@ -5,14 +5,13 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import JSON
-from lab.core.texts import format_file_name, printable
-from lab.manifest.read import Problem
-from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from lab.core.texts import printable
+from lab.tools.unjudged.account import InputAccount
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, TEMPLATE, Gap, Unjudged
 
 SHOWN = 10
 """The most entries of a group without --details."""
@@ -128,37 +127,15 @@ def describe_unevaluated(entry: Unjudged) -> JSON:
     return {"reason": format_advice(entry), **fields, "error": printable(entry.error) or None}
 
 
-@dataclass
-class Omissions:
-    """The paths that are left out on purpose. They are counted, but do not fail ``--strict``."""
-
-    excluded: Collection[str] = ()
-    tests: dict[str, None] = field(default_factory=dict)
-    """Tests that mention pods. Nothing deploys those."""
-    unparsed: set[str] = field(default_factory=set)
-    """Files with a syntax error where there is no pod. Each has a harmless problem."""
-
-    def format_count(self) -> str:
-        """Return a sentence for each kind, if there is any."""
-        sentences = []
-        if self.excluded:
-            sentences.append(f"Excluded: {count(len(self.excluded), 'path')}.")
-        skipped = ((self.tests, "test file"), (self.unparsed, "unparsable file"))
-        if parts := [count(len(files), noun) for files, noun in skipped if files]:
-            sentences.append(f"Skipped: {', '.join(parts)}.")
-        return " ".join(sentences)
-
-    def format_details(self) -> Iterator[tuple[str, bool]]:
-        """Yield lines that list them, as :func:`format_groups` does."""
-        for heading, paths in (("Excluded", self.excluded), ("Tests are skipped unless you name them", self.tests)):
-            if paths:
-                yield "", False
-                yield f"{heading} ({len(paths)}):", True
-                yield from ((f"  {printable(path)}", False) for path in paths)
-
-    def as_json(self) -> JSON:
-        """Return the keys that they add to a JSON document."""
-        return {"excluded": list(map(format_file_name, self.excluded)), "skipped_tests": list(self.tests)}
+def format_omissions(account: InputAccount) -> str:
+    """Return sentences that count what is left out on purpose; empty if nothing is."""
+    sentences = []
+    if account.excluded:
+        sentences.append(f"Excluded: {count(len(account.excluded), 'path')}.")
+    skipped = {"test file": account.list_files(Gap.TEST), "unparsable file": account.list_files(Gap.NO_OBJECT)}
+    if parts := [count(len(files), noun) for noun, files in skipped.items() if files]:
+        sentences.append(f"Skipped: {', '.join(parts)}.")
+    return " ".join(sentences)
 
 
 def format_remedies(entries: Iterable[Unjudged]) -> Iterator[str]:
@@ -209,11 +186,11 @@ def _format_members(members: list[Unjudged], width: int, *, details: bool) -> It
         yield f"  Use: {printable(members[0].command)}"
 
 
-def format_count(entries: Iterable[Unjudged], problems: Iterable[Problem] = ()) -> str:
+def format_count(entries: Iterable[Unjudged], unreadable: Collection[str] = ()) -> str:
     """Return a sentence that counts the entries and the files with errors; empty if there are none."""
     parts = [count(len(members), reason.noun) for reason, members in _group_by_reason(entries)]
-    if files := {problem.file for problem in problems if not problem.harmless}:
-        parts.append(f"{count(len(files), 'input')} with errors")
+    if unreadable:
+        parts.append(f"{count(len(unreadable), 'input')} with errors")
     return f"Not evaluated: {', '.join(parts)}." if parts else ""
 
 
@@ -222,14 +199,15 @@ def suggest_rendering(entries: Iterable[Unjudged]) -> str:
     return " Try --render." if any(entry.gap is Gap.NOT_RENDERED for entry in entries) else ""
 
 
-def format_problems(problems: Iterable[Problem], *, details: bool = False) -> Iterator[tuple[str, bool]]:
+def format_problems(problems: Iterable[Unjudged], *, details: bool = False) -> Iterator[tuple[str, bool]]:
     """Yield a message for each problem and whether it is harmless. Long runs of one kind are cut short."""
     seen: Counter[tuple[bool, bool]] = Counter()
     for problem in problems:
-        key = (problem.harmless, problem.is_template)
+        is_harmless = problem.gap is not Gap.UNREADABLE
+        key = (is_harmless, problem.noun == TEMPLATE)
         seen[key] += 1
         if details or seen[key] <= SHOWN:
-            yield printable(str(problem)), problem.harmless
+            yield format_entry(problem), is_harmless
     for (is_harmless, is_template), total in seen.items():
         if total > SHOWN and not details:
             noun = "more template" if is_template else "other"

@@ -9,12 +9,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from lab.core.version import parse_minor
-from lab.manifest.read import Item, Problem, format_argument
+from lab.manifest.read import Item, format_argument
 from lab.manifest.workloads import Object, Title, Workload, get_mapping
 from lab.tools.cluster.client import ClusterReader, KubectlError
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import list_version_warnings
 from lab.tools.reader.walk import InputReader, InputSelection
+from lab.tools.unjudged.gaps import Gap, Unjudged
 from lab.tools.why.computing import FINISHED
 from lab.tools.why.incidents import Incident, is_eviction_or_oom_kill
 from lab.tools.why.inventory import PodRecord, is_named, make_record
@@ -155,7 +156,7 @@ def select_from_cluster(
                 if name:
                     named.append(workload)
     except KubectlError as error:
-        finder.problems.append(Problem("cluster", None, str(error)))
+        finder.account.add_error("cluster", None, str(error))
         return selection
     _add_limit_ranges(finder, cluster)
     records = _place(finder, _mark_workloads(selection.records))
@@ -177,7 +178,7 @@ def _add_limit_ranges(finder: PodFinder, cluster: ClusterReader) -> None:
     try:
         by_namespace = cluster.list_limit_ranges()
     except KubectlError as error:
-        finder.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+        finder.account.add(Unjudged(Gap.PARTLY_READ, "LimitRanges", error=str(error)))
         return
     for objects in by_namespace.values():
         for obj in objects:

@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.tools.scan.inputs import Scan
+from lab.tools.unjudged.gaps import Gap
 from tests.helpers.manifests import open_input
 from tests.helpers.selection import scale_examples
 
@@ -45,7 +46,7 @@ def scan(text, file="f.yaml", **options):
 def answers(text, file="f.yaml"):
     """Return each finding's status (None for possibly affected) and line. All input must be readable."""
     report = scan(text, file)
-    assert report.problems == []
+    assert report.account.problems == []
     return [(diagnosis.affected, diagnosis.line) for diagnosis in report.diagnoses]
 
 
@@ -183,7 +184,7 @@ def test_affected_inputs_are_found(text, expected):
 def test_unaffected_inputs_give_no_finding(text):
     report = scan(text)
 
-    assert (report.problems, report.hits, report.exit_code) == ([], [], 0)
+    assert (report.account.problems, report.hits, report.exit_code) == ([], [], 0)
 
 
 @pytest.mark.parametrize("file", ["runner.conf", "config.toml.bak", "config.TOML", "<stdin>", "runner.yaml"])
@@ -200,7 +201,7 @@ def test_runner_configuration_keys_are_case_insensitive():
 
 @pytest.mark.parametrize("heading", ["[runners]", "[[runner]]", "[[Runners]]", "[[runners]].", "［［runners］］"])
 def test_a_misspelt_runner_configuration_is_reported(heading):
-    assert scan(RUNNER.replace("[[runners]]", heading), "config.toml").is_incomplete
+    assert scan(RUNNER.replace("[[runners]]", heading), "config.toml").account.has_errors
 
 
 def test_unrelated_toml_may_mention_runners_and_kubernetes():
@@ -280,7 +281,7 @@ def test_strings_in_terraform_are_scanned(folder):
         ("main.tf", 7, None),
         ("values.yaml.tftpl", 5, None),
     ]
-    assert (report.problems, report.files) == ([], 2)
+    assert (report.account.problems, report.files) == ([], 2)
 
 
 def test_the_namespace_filter_keeps_objects_without_a_namespace():
@@ -323,10 +324,10 @@ def test_the_namespace_filter_keeps_objects_without_a_namespace():
     ],
 )
 def test_a_problem_has_its_location_and_cause(text, line, cause):
-    [problem] = scan(text).problems
+    [problem] = scan(text).account.problems
 
     assert line in (None, problem.line)
-    assert re.search(cause, problem.text)
+    assert re.search(cause, problem.error)
 
 
 @pytest.fixture
@@ -347,7 +348,7 @@ def test_unrelated_files_do_not_fail_a_folder_scan(folder):
     (folder / "._web.yaml").write_bytes(b"\0\x05\x16\x07\0")
     report = scan_paths(".")
 
-    assert [(problem.file, problem.harmless) for problem in report.problems] == [("broken.json", True)]
+    assert [(problem.file, problem.gap) for problem in report.account.problems] == [("broken.json", Gap.NO_OBJECT)]
     assert report.exit_code == 1
 
 
@@ -382,12 +383,14 @@ def test_chart_templates_are_scanned_unrendered(folder):
     report = scan_paths("chart")
 
     assert [(diagnosis.affected, diagnosis.line) for diagnosis in report.hits] == [(None, 3)] * 2
-    assert report.problems == []
-    assert [entry.file for entry in scan_paths("other").unevaluated] == [
+    assert report.account.problems == []
+    assert [entry.file for entry in scan_paths("other").account.unevaluated] == [
         "other/templates/_help.tpl",
         "other/templates/web.yaml",
     ]
-    assert [problem.file for problem in scan_paths("other/templates/web.yaml").problems] == ["other/templates/web.yaml"]
+    assert [problem.file for problem in scan_paths("other/templates/web.yaml").account.problems] == [
+        "other/templates/web.yaml"
+    ]
 
 
 # --- the same result in every serialization ---------------------------------------------------------------------------
@@ -441,7 +444,7 @@ def test_every_serialization_of_an_object_gives_the_same_result(template):
 
     def summarize(text):
         report = scan(text)
-        assert report.problems == []
+        assert report.account.problems == []
         return report.specs, [
             (diagnosis.affected, diagnosis.reason, dict(diagnosis.classes)) for diagnosis in report.diagnoses
         ]

@@ -19,7 +19,7 @@ RANGE = "apiVersion: v1\nkind: LimitRange\nspec: {limits: [{type: Container, def
 
 def diagnose(config, *others, version="19.1.0", **values):
     report = scan(json.dumps({"image": {"tag": f"v{version}"}, "runners": {"config": config}, **values}), *others)
-    assert not report.problems
+    assert not report.account.problems
     [diagnosis] = report.diagnoses
     return diagnosis
 
@@ -98,4 +98,4 @@ def test_the_policy_is_not_offered_for_pod_level_values():
 @pytest.mark.parametrize(("executor", "errors"), [("k8s", 1), ("cubernetes", 1), ("docker+machine", 0)])
 def test_an_unknown_executor_is_named(executor, errors):
     report = scan(RUNNER.replace('"kubernetes"', f'"{executor}"'), file="config.toml")
-    assert [executor in problem.text for problem in report.problems] == [True] * errors
+    assert [executor in problem.error for problem in report.account.problems] == [True] * errors

@@ -59,4 +59,4 @@ def test_values_that_could_pin_another_version_are_named(obj, is_assumed):
 def test_a_fixed_runner_and_its_node_pool_leave_nothing_to_render():
     pool = {"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "spec": {"limits": {"cpu": 100}}}
 
-    assert not scan(json.dumps(release()), json.dumps(pool)).unevaluated
+    assert not scan(json.dumps(release()), json.dumps(pool)).account.unevaluated
