@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -31,17 +32,44 @@ class Title(NamedTuple):
         return f"{self.kind} {self.name}"
 
 
+class ObjectKeys:
+    """Makes keys such as ``web.yaml: apps/Deployment shop/web 1``. The number tells namesakes of one source apart."""
+
+    def __init__(self) -> None:
+        self._occurrences: Counter[str] = Counter()
+
+    def make(self, source: str, obj: Object) -> str:
+        """Return the key of the next object of a source."""
+        name = f"{source}: {get_group(obj)}/{obj.get('kind')} {get_namespace(obj) or ''}/{get_name(obj)}"
+        self._occurrences[name] += 1
+        return f"{name} {self._occurrences[name]}"
+
+
+class ContextObject(dict[str, Any]):
+    """An object that can reach pods, such as a LimitRange, and where it was read."""
+
+    def __init__(self, item: Item, kind: str, keys: ObjectKeys) -> None:
+        super().__init__(item.value, kind=kind)
+        self.key = keys.make(item.file, self)
+        self.part_key = item.key
+        """The key under which API servers judge it. What a chart renders for several versions is one part."""
+        self.file = item.file
+        self.line = item.first_line
+        self.name = str(get_mapping(self, "metadata").get("name") or "")
+        self.title = f"{kind} {self.name}".strip()
+
+
 class ScopeWarning(NamedTuple):
-    """What the placement of a pod assumes. ``kind`` and ``object_id`` identify the object that it is about, if any."""
+    """What the placement of a pod assumes. ``kind`` and ``key`` identify the object that it is about, if any."""
 
     text: str
     kind: str = ""
-    object_id: int | None = None
+    key: str = ""
 
     @classmethod
-    def about(cls, obj: Object, text: str) -> ScopeWarning:
+    def about(cls, obj: ContextObject, text: str) -> ScopeWarning:
         """Return a warning about an object of the input."""
-        return cls(text, obj["kind"], id(obj))
+        return cls(text, obj["kind"], obj.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +83,7 @@ class Workload:
     owner: Object
     """The innermost object that contains the spec, such as a Deployment or the Pod itself. ``kind`` is its kind."""
     kind: str | None
-    context: tuple[Object, ...] = ()
+    context: tuple[ContextObject, ...] = ()
     """The objects that reach it, such as LimitRanges and RuntimeClasses."""
     placed_in: str | None = None
     """The namespace that it is deployed to, which a kustomization or a flag may set."""
@@ -157,7 +185,7 @@ class Workload:
         """Whether the spec has containers, which a patch may omit."""
         return bool(self.spec.get("containers"))
 
-    def get_context(self, *kinds: str) -> tuple[Object, ...]:
+    def get_context(self, *kinds: str) -> tuple[ContextObject, ...]:
         """Return the context objects of the given kinds."""
         return tuple(obj for obj in self.context if obj["kind"] in kinds)
 

@@ -53,7 +53,7 @@ class ScopeIndex:
         key = (_name_output(part), part.namespace)
         if key not in self._found:
             placements = self._scopes.place(*key)
-            reaching = [self._parts[obj.key] for placement in placements[:1] for obj in placement.context]
+            reaching = [self._parts[obj.part_key] for placement in placements[:1] for obj in placement.context]
             self._found[key] = _build_scope(
                 [other for other in reaching if other.unit == part.unit or not _is_base(other)], part
             )

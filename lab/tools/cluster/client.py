@@ -15,7 +15,7 @@ from urllib.parse import quote, urlencode
 from lab.core.model import ParseError, UsageError
 from lab.core.version import parse_minor
 from lab.manifest.read import Item
-from lab.manifest.workloads import get_controller, get_mapping, get_namespace
+from lab.manifest.workloads import ContextObject, ObjectKeys, get_controller, get_mapping, get_namespace
 from lab.rules.quantities import parse_memory_bytes, parse_quantity
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
@@ -139,12 +139,14 @@ class ClusterReader:
             return bool(self._get(path).get("metadata"))
         return False
 
-    def list_limit_ranges(self) -> dict[str, list[Mapping[str, Any]]]:
+    def list_limit_ranges(self) -> dict[str, list[ContextObject]]:
         """Return the LimitRanges by namespace, or raise KubectlError."""
-        ranges: dict[str, list[Mapping[str, Any]]] = {}
+        ranges: dict[str, list[ContextObject]] = {}
+        keys = ObjectKeys()
         for value in self._list("api/v1", "limitranges"):
             namespace = str(get_namespace(value))
-            ranges.setdefault(namespace, []).append({**value, "kind": "LimitRange"})
+            limit_range = ContextObject(Item(value=value, file="cluster"), "LimitRange", keys)
+            ranges.setdefault(namespace, []).append(limit_range)
         return ranges
 
     def list_items(self) -> Iterator[Item | Unjudged]:

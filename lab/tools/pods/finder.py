@@ -77,7 +77,7 @@ class PodFinder:
         self.recorder = Recorder(subcommand, reader, self.rendering, self.scopes, self.account)
         self._broken_templates: set[tuple[str, Gap]] = set()
         self._count = 0
-        self._reached: set[int] = set()
+        self._reached: set[str] = set()
         self._has_pod_without_namespace = False
 
     def open(self) -> Iterator[InputText]:
@@ -315,7 +315,7 @@ class PodFinder:
         """See :meth:`lab.tools.pods.scope.Scopes.place`."""
         placements = self.scopes.place(file, namespace, kind, name)
         for placement in placements:
-            self._reached.update(map(id, placement.context))
+            self._reached.update(obj.key for obj in placement.context)
             if placement.namespace is None:
                 self._has_pod_without_namespace = True
         return placements
@@ -323,7 +323,7 @@ class PodFinder:
     def skip_context(self, unapplied: Iterable[str] = (), command: str = "") -> None:
         """After :meth:`place`, record the objects whose pods are unclear, and those of kinds that are not applied."""
         for obj in self.scopes.objects:
-            if id(obj) in self._reached:
+            if obj.key in self._reached:
                 if obj["kind"] in unapplied:
                     self.recorder.add_unapplied(obj, command)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):

@@ -8,10 +8,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from lab.manifest.read import Item, Problem, format_argument
-from lab.manifest.workloads import Object, Title, get_mapping, get_namespace
+from lab.manifest.workloads import ContextObject, Object, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
 from lab.tools.helm import charts
-from lab.tools.pods.scope import Located, Scopes
+from lab.tools.pods.scope import Scopes
 from lab.tools.reader.listing import is_manifest
 from lab.tools.reader.walk import InputReader
 from lab.tools.unjudged.account import InputAccount
@@ -112,15 +112,15 @@ class Recorder:
         arguments = [format_argument(path) for path in self._paths]
         return shlex.join(["lab", "try", *arguments, "--live"]) + self._render_flag
 
-    def add_unapplied(self, obj: Located, command: str) -> None:
+    def add_unapplied(self, obj: ContextObject, command: str) -> None:
         """Record an object that reaches a pod, and that only ``command`` applies."""
         self._add_located(obj, Gap.ADMISSION, command + self._render_flag)
 
-    def add_unplaced(self, obj: Located) -> None:
+    def add_unplaced(self, obj: ContextObject) -> None:
         """Record an object of which it is unclear which pods it reaches."""
         self._add_located(obj, Gap.SCOPE, self._live)
 
-    def _add_located(self, obj: Located, gap: Gap, command: str) -> None:
+    def _add_located(self, obj: ContextObject, gap: Gap, command: str) -> None:
         subject = _read_subject(obj)
         self._account.add(
             Unjudged(

@@ -12,7 +12,7 @@ import os
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import islice, product
 from typing import Any, NamedTuple
 
 from lab.manifest.podspecs import list_workloads
@@ -23,7 +23,9 @@ from lab.manifest.workloads import (
     NAMESPACED_KINDS,
     PROGRAM_KINDS,
     SERVICE,
+    ContextObject,
     Object,
+    ObjectKeys,
     ScopeWarning,
     get_group,
     get_mapping,
@@ -37,23 +39,11 @@ POD_SECURITY = "pod-security.kubernetes.io/"
 _POD_FIELDS = frozenset(("containers", "template", "jobTemplate"))
 
 
-class Located(dict[str, Any]):
-    """An object that knows where it was read."""
-
-    def __init__(self, item: Item, kind: str) -> None:
-        super().__init__(item.value, kind=kind)
-        self.key = item.key
-        self.file = item.file
-        self.line = item.first_line
-        self.name = str(get_mapping(self, "metadata").get("name") or "")
-        self.title = f"{kind} {self.name}".strip()
-
-
 def cite(obj: Object) -> str:
     """Return an object's kind and name, and its location in a file, such as ``LimitRange small (limits.yaml:1)``."""
     name = get_mapping(obj, "metadata").get("name") or ""
     title = f"{obj['kind']} {name}".strip()
-    if isinstance(obj, Located) and obj.line:
+    if isinstance(obj, ContextObject) and obj.line:
         return f"{title} ({obj.file}:{obj.line})"
     return title
 
@@ -62,23 +52,23 @@ class Placement(NamedTuple):
     """A namespace that a pod is deployed to, the objects that reach it there, and what the answer assumes."""
 
     namespace: str | None
-    context: tuple[Located, ...] = ()
+    context: tuple[ContextObject, ...] = ()
     warnings: tuple[ScopeWarning, ...] = ()
 
 
 class CandidateRange(NamedTuple):
     """A LimitRange that would reach a pod if both were applied to one namespace, and its own namespace."""
 
-    obj: Located
+    obj: ContextObject
     namespace: str | None
 
 
-Candidates = dict[int, CandidateRange]
-"""The candidates of one group of files, by the identity of their objects. All pods near them share it."""
+Candidates = dict[str, CandidateRange]
+"""The candidates of one group of files, by the keys of their objects. All pods near them share it."""
 
 
 class _Member(NamedTuple):
-    obj: Located
+    obj: ContextObject
     unit: str
     namespace: str | None
 
@@ -119,12 +109,13 @@ class Scopes:
         self._default = default
         self._kinds = {*NAMESPACED_KINDS, *CLUSTER_KINDS, *extra_kinds}
         self.origins = Origins(paths)
-        self.objects: list[Located] = []
+        self._keys = ObjectKeys()
+        self.objects: list[ContextObject] = []
         self._by_unit: dict[str, list[_Member]] = defaultdict(list)
         self._by_namespace: dict[str | None, list[_Member]] = defaultdict(list)
         self._by_name: list[_Member] = []
         """The objects that pods refer to by name."""
-        self._loose: dict[tuple[object, bool], _Definitions] = {}
+        self._loose: dict[tuple[str, bool], _Definitions] = {}
         """The loose objects in the default namespace, by kind and name and by whether a chart has them."""
         self._candidates: dict[tuple[Group, str], Candidates] = defaultdict(dict)
         """By group, and by whether they are ``loose``, ``namespaced``, or namespaced and ``kustomized``."""
@@ -149,7 +140,7 @@ class Scopes:
             own = get_namespace(item.value)
         is_kept = self._should_keep(item.value, kind)
         if is_kept:
-            self.objects.append(Located(item, str(kind)))
+            self.objects.append(ContextObject(item, str(kind), self._keys))
         has_pods = _has_pods(item)
         for inclusion in self._kustomizations.find_inclusions(item.file):
             if namespace := inclusion.namespace or own:
@@ -184,7 +175,7 @@ class Scopes:
             sort = "loose"
         else:
             return
-        self._candidates[group, sort][id(member.obj)] = CandidateRange(member.obj, member.namespace)
+        self._candidates[group, sort][member.obj.key] = CandidateRange(member.obj, member.namespace)
 
     def _should_keep(self, obj: Object, kind: str | None) -> bool:
         if kind == "Namespace":
@@ -229,7 +220,7 @@ class Scopes:
             if _may_be_patched(inclusion, kind, name, context):
                 build = self._kustomizations.format_build(inclusion.root)
                 warnings.append(ScopeWarning(f"`{build}` may change this answer"))
-            key = (actual, *map(id, context))
+            key = (actual, *(obj.key for obj in context))
             earlier = placements[key].warnings if key in placements else ()
             distinct = dict.fromkeys([*earlier, *warnings])
             placements[key] = Placement(actual, context, tuple(distinct))
@@ -237,12 +228,12 @@ class Scopes:
 
     def _restrict(self, file: str, placement: Placement) -> Placement:
         """Return a placement without the objects that share its namespace, but are not deployed with a file."""
-        separate = {id(obj) for obj in placement.context if self._workload_files and self._is_separate(obj, file)}
-        context = tuple(obj for obj in placement.context if id(obj) not in separate)
-        warnings = tuple(warning for warning in placement.warnings if warning.object_id not in separate)
+        separate = {obj.key for obj in placement.context if self._workload_files and self._is_separate(obj, file)}
+        context = tuple(obj for obj in placement.context if obj.key not in separate)
+        warnings = tuple(warning for warning in placement.warnings if warning.key not in separate)
         return Placement(placement.namespace, context, warnings)
 
-    def _is_separate(self, obj: Located, file: str) -> bool:
+    def _is_separate(self, obj: ContextObject, file: str) -> bool:
         own, other = ({entry.root for entry in self._kustomizations.find_inclusions(name)} for name in (file, obj.file))
         # Without -n, `default` only stands for the unknown namespace of a release.
         is_anywhere = other <= self._charts and self._default is None and get_namespace(obj) == "default"
@@ -251,20 +242,20 @@ class Scopes:
 
     def _find_context(
         self, file: str, unit: str, namespace: str | None, rivals: set[str]
-    ) -> tuple[tuple[Located, ...], list[ScopeWarning]]:
-        """``rivals`` are other overlays of the same file. They are alternatives, even if they share a namespace."""
+    ) -> tuple[tuple[ContextObject, ...], list[ScopeWarning]]:
+        """Return the objects that reach a pod, and warnings. No ``rivals``, the other overlays of its file, count."""
         assumed = _assume_namespace(namespace, self._namespaces.get(unit, set()))
         own = [member for member in self._by_unit.get(unit, ()) if member.namespace in (None, assumed)]
         warnings = []
         if namespace is None and any(member.namespace for member in own):
             text = f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)"
             warnings.append(ScopeWarning(text))
-        context = {id(member.obj): member for member in own}
+        context = {member.obj.key: member for member in own}
         own_count = len(context)
         if namespace:
             for member in self._by_namespace.get(namespace, ()):
                 if member.unit not in rivals and not self._is_alternative(member, unit):
-                    context.setdefault(id(member.obj), member)
+                    context.setdefault(member.obj.key, member)
         members = list(context.values())
         if self._loose:
             members += self._select_loose(file, unit, members, warnings)
@@ -306,11 +297,11 @@ class Scopes:
             return False
         return member.namespace is None or member.unit in self._pod_namespaces
 
-    def describe_spread(self, file: str, namespace: str | None, context: Sequence[Object]) -> list[ScopeWarning]:
+    def describe_spread(self, file: str, namespace: str | None, context: Sequence[ContextObject]) -> list[ScopeWarning]:
         """Return a warning for each LimitRange without a namespace that reaches pods in several namespaces."""
         if self._default is not None or not context:
             return []
-        reached = set(map(id, context))
+        reached = {obj.key for obj in context}
         warnings = []
         for inclusion in self._kustomizations.find_inclusions(file):
             if (inclusion.namespace or namespace) != namespace:
@@ -318,32 +309,30 @@ class Scopes:
             for member in self._by_unit.get(inclusion.root, ()):
                 if member.namespace is not None or member.obj["kind"] != "LimitRange":
                     continue
-                if id(member.obj) in reached:
+                if member.obj.key in reached:
                     namespaces = self._pod_namespaces.get(inclusion.root, {})
                     warnings += _describe_spread(member.obj, namespaces)
         return warnings
 
-    def find_candidates(self, file: str, namespace: str | None) -> list[Candidates]:
+    def find_candidates(self, file: str, namespace: str | None) -> dict[tuple[Group, str], Candidates]:
         """Return the candidates for a pod that is placed in ``namespace``. Some of them may reach it already."""
         if not self._candidates:
-            return []
+            return {}
         sorts = ["loose"]
         if namespace is None:
             sorts.append("namespaced")
             # For a pod in a kustomization, they may be of another overlay.
             if self._kustomizations.find_inclusions(file) == [Inclusion(file)]:
                 sorts.append("kustomized")
-        found = []
-        for group in self.origins.list_neighbours(file):
-            for sort in sorts:
-                if (group, sort) in self._candidates:
-                    found.append(self._candidates[group, sort])
-        return found
+        keys = product(self.origins.list_neighbours(file), sorts)
+        return {key: self._candidates[key] for key in keys if key in self._candidates}
 
-    def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[ScopeWarning]:
+    def _describe_candidates(
+        self, file: str, namespace: str | None, context: Sequence[ContextObject]
+    ) -> list[ScopeWarning]:
         """Return one warning for all candidates that do not reach a pod."""
-        groups = self.find_candidates(file, namespace)
-        reached = set(map(id, context))
+        groups = self.find_candidates(file, namespace).values()
+        reached = {obj.key for obj in context}
         total = 0
         for group in groups:
             total += len(group) - len(group.keys() & reached)
@@ -357,11 +346,11 @@ class Scopes:
         text = f"{subject} would apply if deployed with this pod; pass {flag} for that answer"
         return [ScopeWarning.about(first.obj, text)]
 
-    def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[Located]:
+    def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[ContextObject]:
         """Return one object of each kind and name, preferably from the pod's unit."""
         named = {member.namespace for member in self._by_name if member.obj["kind"] in PROGRAM_KINDS}
         namespace = _assume_namespace(namespace, named - {None})
-        selected: dict[str, Located] = {}
+        selected: dict[str, ContextObject] = {}
         for obj, other, actual in self._by_name:
             if other in rivals:
                 continue
@@ -383,7 +372,7 @@ def _assume_namespace(namespace: str | None, named: Collection[str | None]) -> s
     return namespace
 
 
-def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: Sequence[Located]) -> bool:
+def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: Sequence[ContextObject]) -> bool:
     """Return whether a patch may apply to a workload, or to an object that decides its resources."""
     deciding = [obj for obj in context if obj["kind"] not in (*PROGRAM_KINDS, ACCOUNT)]
     for patch in inclusion.patches:
@@ -394,14 +383,14 @@ def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: 
     return False
 
 
-def _iter_unreached(groups: Iterable[Candidates], reached: set[int]) -> Iterator[CandidateRange]:
+def _iter_unreached(groups: Iterable[Candidates], reached: set[str]) -> Iterator[CandidateRange]:
     for group in groups:
         for key, candidate in group.items():
             if key not in reached:
                 yield candidate
 
 
-def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> list[ScopeWarning]:
+def _describe_spread(limit_range: ContextObject, namespaces: Iterable[str | None]) -> list[ScopeWarning]:
     named = (namespace for namespace in namespaces if namespace)
     names = list(islice(named, 3))
     if len(names) < 2:
@@ -411,8 +400,8 @@ def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> 
     return [ScopeWarning.about(limit_range, f"{cause}, but kubectl creates it in only one (choose it with -n)")]
 
 
-def _identify(obj: Located) -> object:
-    return obj.title if obj.name else id(obj)
+def _identify(obj: ContextObject) -> str:
+    return obj.title if obj.name else obj.key
 
 
 def _is_kustomized(member: _Member) -> bool:
@@ -420,7 +409,7 @@ def _is_kustomized(member: _Member) -> bool:
 
 
 def _has_pods(item: Item) -> bool:
-    """Only custom resources are searched, because the finder has just searched every object."""
+    """Return whether an object has a pod spec. Only a custom resource needs a search."""
     spec = get_mapping(item.value, "spec")
     if not _POD_FIELDS.isdisjoint(spec):
         return True

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_if_possible
 from lab.manifest.read import SUFFIXES, Item, Problem, find_files, is_special_file, read
-from lab.manifest.workloads import get_group, get_name, get_namespace
+from lab.manifest.workloads import ObjectKeys
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.known_charts import Charts
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
@@ -157,13 +156,10 @@ class InputReader:
 
 def add_keys(documents: Iterable[Item | Problem], source: str) -> Iterator[Item | Problem]:
     """Yield the documents of a source, each object with a key of its own."""
-    occurrences: Counter[str] = Counter()
+    keys = ObjectKeys()
     for document in documents:
         if isinstance(document, Item):
-            obj = document.value
-            key = f"{source}: {get_group(obj)}/{obj.get('kind')} {get_namespace(obj) or ''}/{get_name(obj)}"
-            occurrences[key] += 1
-            document = replace(document, key=f"{key} {occurrences[key]}")
+            document = replace(document, key=keys.make(source, document.value))
         yield document
 
 

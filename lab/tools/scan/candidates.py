@@ -9,10 +9,10 @@ from typing import NamedTuple
 from lab.core.formatting import group_pairs
 from lab.core.model import ParseError
 from lab.core.texts import printable
-from lab.manifest.workloads import Workload
+from lab.manifest.workloads import ContextObject, Workload
 from lab.rules.defaults import COMPUTE, read_limit_range_defaults, read_pod
 from lab.rules.qos import Behaviour, classify
-from lab.tools.pods.scope import CandidateRange, Candidates, Located, Scopes, cite, format_flag
+from lab.tools.pods.scope import CandidateRange, Candidates, Scopes, cite, format_flag
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 
 MAX_DISTINCT = 10
@@ -25,7 +25,7 @@ _ASSUMED_SPEC = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1m"
 class LimitRangeTrial(NamedTuple):
     """LimitRanges that may be applied with a pod, and the namespace in which that would be, if the input names one."""
 
-    limit_ranges: tuple[Located, ...]
+    limit_ranges: tuple[ContextObject, ...]
     namespace: str | None
 
 
@@ -34,16 +34,16 @@ class Trials:
 
     def __init__(self, scopes: Scopes) -> None:
         self._scopes = scopes
-        self._distinct: dict[int, list[CandidateRange]] = {}
+        self._distinct: dict[object, list[CandidateRange]] = {}
         self._wrong: dict[object, bool] = {}
 
     def select(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
         """Return each candidate for a pod alone, and then those of each namespace together."""
         pairs = []
-        for group in self._scopes.find_candidates(file, namespace):
-            if id(group) not in self._distinct:
-                self._distinct[id(group)] = _select_distinct(group)
-            for candidate in self._distinct[id(group)]:
+        for key, group in self._scopes.find_candidates(file, namespace).items():
+            if key not in self._distinct:
+                self._distinct[key] = _select_distinct(group)
+            for candidate in self._distinct[key]:
                 pairs.append((namespace or candidate.namespace, candidate.obj))
         trials = [LimitRangeTrial((obj,), name) for name, obj in pairs]
         for name, objects in group_pairs(pairs).items():
@@ -59,7 +59,7 @@ class Trials:
         shape = repr(read_pod(workload.spec))
         for trial in trials:
             variant = replace(workload, context=(*workload.context, *trial.limit_ranges))
-            key = (shape, *map(id, variant.context))
+            key = (shape, len(workload.context), *(obj.key for obj in variant.context))
             if key not in self._wrong:
                 self._wrong[key] = _has_wrong_class(variant)
             if not self._wrong[key]:
@@ -108,7 +108,7 @@ def _select_distinct(group: Candidates) -> list[CandidateRange]:
     return list(distinct.values())
 
 
-def _make_readable(limit_range: Located) -> Located:
+def _make_readable(limit_range: ContextObject) -> ContextObject:
     try:
         read_limit_range_defaults(limit_range)
     except ParseError:

@@ -20,7 +20,7 @@ from lab.manifest.read import (
     SourceText,
     read,
 )
-from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
+from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.tools.fragments import EMBEDDED, RELEVANT
 from lab.tools.helm import charts
@@ -265,7 +265,7 @@ class Scan:
                 line = item.line((*workload.path, *error.path))
                 self._finder.recorder.add_field(item, line, error.text)
 
-    def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
+    def _add_item(self, item: Item, context: tuple[ContextObject, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""
         namespace = get_namespace(item.value)
         workloads = []

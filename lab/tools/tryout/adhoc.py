@@ -44,9 +44,9 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
         quota_namespace = ""
         if admitting := workload.get_context(*ADMITTING):
             own_namespace = workload.namespace or get_namespace(admitting[0])
-            object_ids = tuple(id(obj) for obj in admitting)
+            keys = tuple(obj.key for obj in admitting)
             new_name = f"{NAMESPACE}-home-{len(quota_namespaces) + 1}"
-            quota_namespace = quota_namespaces.setdefault((own_namespace, object_ids), new_name)
+            quota_namespace = quota_namespaces.setdefault((own_namespace, keys), new_name)
             objects = workload.get_context("LimitRange", *ADMITTING)
             cases.setdefault(f"{quota_namespace}.objects", _build_namespace(quota_namespace, objects))
         cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, quota_namespace, workloads)

@@ -11,10 +11,16 @@ from lab.experiment.cases import OwnerRejection
 from lab.kubernetes.replies import RejectionCause
 from lab.manifest.owners import is_partial
 from lab.manifest.pods import make_pod_name
-from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload, get_name
+from lab.manifest.workloads import (
+    CLUSTER_KINDS,
+    NAMESPACED_KINDS,
+    ContextObject,
+    Workload,
+    get_name,
+)
 from lab.tools.check.pods import POD
 from lab.tools.check.server_answers import RequestOutcome, ServerAnswer
-from lab.tools.pods.scope import Located, cite
+from lab.tools.pods.scope import cite
 
 _VALIDATION = (RequestOutcome.JUDGED, RequestOutcome.NOT_VALIDATED)
 _CLASS_FIELDS = {"PriorityClass": "priorityClassName", "RuntimeClass": "runtimeClassName"}
@@ -40,9 +46,9 @@ class VersionAnswers:
         answer = self._answers.get(workload.key if workload.is_pod else workload.key + POD)
         return answer.qos if answer else None
 
-    def is_invalid(self, obj: Object) -> bool:
+    def is_invalid(self, obj: ContextObject) -> bool:
         """Return whether a node could not create an object. It keeps only the name of its metadata."""
-        answer = self._answers.get(obj.key) if isinstance(obj, Located) else None
+        answer = self._answers.get(obj.part_key)
         return answer is not None and answer.outcome in _VALIDATION and any(map(_is_kept, answer.causes))
 
     def hand_over(self, cell: Cell, experiment: Experiment, workloads: Sequence[Workload]) -> None:
@@ -85,5 +91,5 @@ class Judged:
         context = workload.get_context(*NAMESPACED_KINDS, *CLUSTER_KINDS)
         return next((cite(obj) for obj in context if self._is_invalid(obj)), "")
 
-    def _is_invalid(self, obj: Object) -> bool:
+    def _is_invalid(self, obj: ContextObject) -> bool:
         return any(answers.is_invalid(obj) for answers in self.by_version.values())

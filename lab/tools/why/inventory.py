@@ -9,7 +9,16 @@ from typing import Any, NamedTuple
 
 from lab.core.formatting import encode_json
 from lab.manifest.read import Item
-from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_controller, get_mapping, list_mappings
+from lab.manifest.workloads import (
+    ContextObject,
+    Object,
+    ScopeWarning,
+    Title,
+    Workload,
+    get_controller,
+    get_mapping,
+    list_mappings,
+)
 from lab.rules.validation import find_validation_errors
 from lab.tools.fragments import explain_partial
 from lab.tools.why.computing import FINISHED, explain_workload
@@ -29,7 +38,7 @@ _SHORT_NAMES = {
 }
 RELEASE_PREFIX = "release-name-"
 """What `helm template` puts before most names. Tables leave it out."""
-Case = tuple[str, tuple[int, ...], tuple[ScopeWarning, ...], bool]
+Case = tuple[str, tuple[str, ...], tuple[ScopeWarning, ...], bool]
 
 
 class PodRecord(NamedTuple):
@@ -45,7 +54,7 @@ class PodRecord(NamedTuple):
     why_partial: str
     shape: str
     """The fields that affect resources, as JSON."""
-    context: tuple[Object, ...] = ()
+    context: tuple[ContextObject, ...] = ()
     warnings: tuple[ScopeWarning, ...] = ()
     """What its placement assumes."""
     incidents: tuple[Incident, ...] = ()
@@ -57,7 +66,7 @@ class PodRecord(NamedTuple):
     @property
     def case(self) -> Case:
         """A key that is equal for records with the same explanation."""
-        return self.shape, tuple(map(id, self.context)), self.warnings, self.withholds_advice
+        return self.shape, tuple(obj.key for obj in self.context), self.warnings, self.withholds_advice
 
     @property
     def location(self) -> str:

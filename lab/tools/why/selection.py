@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from lab.core.version import parse_minor
 from lab.manifest.read import Item, format_argument
-from lab.manifest.workloads import Object, Title, Workload, get_mapping
+from lab.manifest.workloads import ContextObject, Object, Title, Workload, get_mapping
 from lab.tools.cluster.client import ClusterReader, KubectlError
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import list_version_warnings
@@ -74,7 +74,7 @@ def _place(finder: PodFinder, records: Iterable[PodRecord]) -> list[PodRecord]:
         kind, name = record.title
         for namespace, objects, warnings in finder.place(record.file, record.namespace, kind, name):
             warnings += list_version_warnings(record.minors)
-            context: tuple[Object, ...] = ()
+            context: tuple[ContextObject, ...] = ()
             if objects:
                 context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))
             if namespace == record.namespace and not (context or warnings):
