@@ -88,3 +88,18 @@ def test_the_pods_of_a_chart_are_numbered_in_the_order_of_helm(ask):
     hook = write_object("Pod", "hook, annotations: {helm.sh/hook: test}", rest=spec)
     write_files(write_chart(a=hook, b=write_deployment(), c=write_object("Pod", "plain", rest=spec)))
     assert ask("try app --render")[1] == ["plain-1", "web-2", "hook-3"]
+
+
+def test_a_scan_names_the_values_files_that_the_check_renders(ask):
+    write_files(write_chart("shop/app", a=write_deployment("{{ .Values.name }}")))
+    values = {
+        "shop/app/eu.yaml": "name: eu\nzone: 1",
+        "shop/app/values-us.json": '{"name": "us"}',
+        "shop/prod.yaml": "name: prod",
+    }
+    write_files({**values, "shop/app/values.yaml": "name: web", "shop/app/notes.yaml": "owner: nobody"})
+
+    rendered = {part["values"] for part in ask("check shop")[0]["objects"] if part["values"]}
+    named = {entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]}
+
+    assert rendered == named == values.keys()

@@ -53,20 +53,6 @@ def name_in_chart(file: str, chart: str) -> str:
     return os.path.relpath(file, chart).replace(os.sep, "/")
 
 
-def list_other_values(chart: str) -> list[str]:
-    """Return the files of a chart that have a usual name for values, or only keys of its default values."""
-    files = [os.path.normpath(path) for path in sorted(Path(chart).glob("**/*.y*ml")) if path.is_file()]
-    others = [file for file in files if not is_part(file, chart)]
-    if all(map(is_values_file, others)):
-        return others
-    default_keys = _read_keys(os.path.join(chart, "values.yaml"))
-    return [file for file in others if is_values_file(file) or set() < _read_keys(file) <= default_keys]
-
-
-def _read_keys(file: str) -> set[str]:
-    return {key for item in read_objects(file) for key in item.value}
-
-
 def is_values_file(file: str) -> bool:
     """Return whether a YAML file of a chart has a usual name for values. chart-testing reads those in ``ci``."""
     path = Path(file)

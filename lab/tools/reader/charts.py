@@ -157,7 +157,7 @@ def _is_rendered(listed: ListedFile, folder: str, known: Charts, *, is_exhaustiv
 def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundCharts) -> Iterator[Variant]:
     """Yield the values that are deployed, and then those that only try the chart out."""
     variants = []
-    for path in _list_values_files(folder, chart):
+    for path in list_values_files(folder, chart):
         name = format_file_name(path)
         if listing.exclusions.exclude(path):
             continue
@@ -171,7 +171,7 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
     yield from sorted(variants, key=lambda variant: variant.role is Role.BASE)
 
 
-def _list_values_files(folder: str, chart: Chart) -> list[str]:
+def list_values_files(folder: str, chart: Chart) -> list[str]:
     """Return those in a chart, and those next to it if it has no sibling. In the chart, one known key suffices."""
     inside = []
     for directory, folders, names in os.walk(folder):

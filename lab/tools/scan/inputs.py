@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from lab.core.model import UsageError
@@ -23,7 +24,6 @@ from lab.manifest.read import (
 from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.tools.fragments import EMBEDDED, RELEVANT
-from lab.tools.helm import charts
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
@@ -41,6 +41,7 @@ from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
+    from lab.tools.helm.chart import Chart
     from lab.tools.helm.values_files import ValuesFile
 
 AFFECTED_MINORS = (34, 35, 36)
@@ -65,7 +66,7 @@ class Scan:
         """What a scan without rendering finds. Standard input and pipes cannot be read again, but are not replaced."""
         if rendering := self._finder.rendering:
             for unit in rendering.list_charts():
-                self._note_default_values(unit.root)
+                self._note_default_values(unit.root, self._finder.charts.open(unit.root).chart)
             if any(unit.outputs for unit in rendering.units):
                 files = [path for path in reader.listing.paths if os.path.isdir(path) or os.path.isfile(path)]
                 written = InputSelection(listing=Listing(files, reader.listing.exclusions), namespace=namespace)
@@ -74,9 +75,11 @@ class Scan:
                 )
                 self._plain = plain.finish(is_final=False).diagnoses
 
-    def _note_default_values(self, chart: str) -> None:
-        files = charts.list_other_values(chart)
-        self.report.default_charts[chart] = [file for file in files if not self._finder.exclusions.exclude(file)]
+    def _note_default_values(self, name: str, chart: Chart) -> None:
+        from lab.tools.reader.charts import list_values_files
+
+        files = sorted(list_values_files(name, chart), key=Path)
+        self.report.default_charts[name] = [file for file in files if not self._finder.exclusions.exclude(file)]
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
         """Scan a file's content. Its errors are harmless, unless it is ``named`` or may contain a pod."""
@@ -164,7 +167,7 @@ class Scan:
         if named.refusal:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
         if not values:
-            self._note_default_values(chart)
+            self._note_default_values(chart, named.templates.chart)
         file = f"{HELM}{chart}"
         self._rendered.named[file] = named
         self._finder.scopes.origins.add_named(file)
