@@ -27,8 +27,7 @@ from lab.tools.fragments import EMBEDDED, RELEVANT
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
-from lab.tools.reader.listing import Listing
-from lab.tools.reader.walk import InputReader, InputSelection, InputText
+from lab.tools.reader.walk import InputReader, InputText
 from lab.tools.scan.answer import Report
 from lab.tools.scan.cure import POLICY
 from lab.tools.scan.diagnosis import ScanDiagnosis, format_title
@@ -63,16 +62,13 @@ class Scan:
         for source in self._finder.open():
             self.add_text(source.text, source.file, source.named)
         self._plain: list[ScanDiagnosis] = []
-        """What a scan without rendering finds. Standard input and pipes cannot be read again, but are not replaced."""
+        """What a scan without rendering finds."""
         if rendering := self._finder.rendering:
             for unit in rendering.list_charts():
                 self._note_default_values(unit.root, self._finder.charts.open(unit.root).chart)
             if any(unit.outputs for unit in rendering.units):
-                files = [path for path in reader.listing.paths if os.path.isdir(path) or os.path.isfile(path)]
-                written = InputSelection(listing=Listing(files, reader.listing.exclusions), namespace=namespace)
-                plain = Scan(
-                    InputReader(written, known_charts=reader.known_charts), templates=templates, version=version
-                )
+                written = InputReader(replace(self._selection, renders=False), known_charts=reader.known_charts)
+                plain = Scan(written, templates=templates, version=version)
                 self._plain = plain.finish(is_final=False).diagnoses
 
     def _note_default_values(self, name: str, chart: Chart) -> None:
