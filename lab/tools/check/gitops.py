@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.manifest.workloads import get_mapping
-from lab.tools.gitops.repositories import Repositories, is_customized
+from lab.tools.gitops.repositories import Repositories
 from lab.tools.reader.parts import ObjectPart
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
@@ -27,18 +27,13 @@ def list_gaps(parts: Sequence[ObjectPart], paths: Sequence[str]) -> Iterator[Unj
         is_application = part.group_kind in _APPLICATIONS
         if part.group_kind in _RELEASES or (is_application and _names_chart(get_mapping(part.value, "spec"))):
             yield replace(part.leave_unjudged(Gap.RELEASE), noun="Helm release")
-        elif (is_application or part.group_kind == _FLUX_KUSTOMIZATION) and not _is_covered(part, repositories):
-            yield replace(part.leave_unjudged(Gap.GIT_SOURCE), noun="source")
+        elif is_application or part.group_kind == _FLUX_KUSTOMIZATION:
+            sources = repositories.add_sources(part.value, part.item.file)
+            if repositories.find_gap(sources, part.item.file):
+                yield replace(part.leave_unjudged(Gap.GIT_SOURCE), noun="source")
 
 
 def _names_chart(node: Any) -> bool:
     if isinstance(node, dict):
         return ("repoURL" in node and "chart" in node) or any(map(_names_chart, node.values()))
     return isinstance(node, list) and any(map(_names_chart, node))
-
-
-def _is_covered(part: ObjectPart, repositories: Repositories) -> bool:
-    for source in repositories.add_sources(part.value, part.item.file):
-        if not repositories.is_in_input(source, part.item.file) or is_customized(source, part.item.file):
-            return False
-    return True

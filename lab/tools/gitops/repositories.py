@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace, is_built_in
 from lab.tools.gitops import neutral_keys
+from lab.tools.unjudged.gaps import Gap
 
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
 _NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
@@ -67,7 +68,7 @@ class Repositories:
         path = Path(file).resolve()
         for source, origin in self._sources:
             # Variables only fill in the requests that a pod already has.
-            if not is_customized(source._replace(settings=source.settings - {"postBuild"}), origin):
+            if not _is_customized(source._replace(settings=source.settings - {"postBuild"}), origin):
                 continue
             if _VARIABLE.search(source.path):
                 return origin
@@ -90,7 +91,13 @@ class Repositories:
         roots = [clone] if clone else [*Path(file).resolve().parents, *self._roots]
         return [_find_folder(source, root) for root in roots]
 
-    def is_in_input(self, source: GitSource, file: str) -> bool:
+    def find_gap(self, sources: Sequence[GitSource], file: str) -> Gap | None:
+        """Return why the input does not show what some sources deploy. Add every GitRepository first."""
+        if not all(self._is_in_input(source, file) for source in sources):
+            return Gap.GIT_SOURCE
+        return Gap.OVERRIDES if any(_is_customized(source, file) for source in sources) else None
+
+    def _is_in_input(self, source: GitSource, file: str) -> bool:
         """Return whether a source that ``file`` names is a directory of the input, in the clone that has the file."""
         clone = _find_clone(file)
         urls = self._list_urls(source)
@@ -149,7 +156,7 @@ def _list_deployed(folder: Path) -> set[str]:
     return References(str(folder)).files if os.path.isdir(folder) else set()
 
 
-def is_customized(source: GitSource, file: str) -> bool:
+def _is_customized(source: GitSource, file: str) -> bool:
     """Return whether a source has settings of its own, in the ``file`` that names it or in its directory."""
     clone = _find_clone(file)
     if source.settings or source.reference or clone is None:

@@ -26,7 +26,7 @@ from lab.manifest.read import (
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 from lab.tools import fragments
-from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
+from lab.tools.gitops.repositories import GitSource, Repositories
 from lab.tools.helm import charts
 from lab.tools.pods.fields import find_unknown_fields
 from lab.tools.pods.recorder import Recorder, describe_problem
@@ -129,10 +129,8 @@ class PodFinder:
     def _skip_sources(self) -> None:
         """A GitRepository of Flux may come after the objects that refer to it."""
         for item, sources in self._sources:
-            if not all(self._repositories.is_in_input(source, item.file) for source in sources):
-                self.recorder.add_object(item, Gap.GIT_SOURCE)
-            elif any(is_customized(source, item.file) for source in sources):
-                self.recorder.add_object(item, Gap.OVERRIDES)
+            if gap := self._repositories.find_gap(sources, item.file):
+                self.recorder.add_object(item, gap)
         self.account.discard(lambda entry: entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file))
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
