@@ -60,7 +60,7 @@ def _add_kinds(documents: dict[str, JSON], definition: Definition) -> None:
 
 
 def _answer_lookup(path: str) -> JSON:
-    """The user's cluster may serve more API versions. Helm fails if a ``lookup`` names one that does not exist."""
+    """Return the answer to a ``lookup``. Helm fails for an unknown API version, which the user's cluster may serve."""
     _, root, *steps = path.split("/")
     if root == "apis" and len(steps) == 2:
         return {"kind": "APIResourceList", "groupVersion": "/".join(steps), "resources": [], "items": []}

@@ -35,7 +35,7 @@ class Comparison:
 
 
 def compare_versions(results: Sequence[PartResult], cells: Sequence[Cell]) -> list[Comparison]:
-    """Compare each version with the next. A single one gets its rejections and warnings."""
+    """Return the comparison of each version with the next. A single one gets its rejections and warnings."""
     judged = [result for result in results if result.gap is None]
     pairs: list[tuple[Cell | None, Cell]] = list(pairwise(cells)) or [(None, cells[0])]
     return [_compare_pair(judged, before, now) for before, now in pairs]
@@ -82,7 +82,7 @@ def _list_standing(result: PartResult, old: ServerAnswer, new: ServerAnswer) -> 
 
 
 def _compare_stored(result: PartResult, warnings: Sequence[Sequence[str]], objects: Sequence[JSON]) -> Iterator[Change]:
-    """Compare two whole answers, as `lab diff` does."""
+    """Yield the differences between two whole answers, as `lab diff` does."""
     if list(warnings[0]) == list(warnings[1]) and objects[0] == objects[1]:
         return
     request = documents.Request(documents.Source.DRY_RUN, result.part.key)

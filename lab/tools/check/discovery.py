@@ -45,7 +45,7 @@ class Discovery:
 
     @classmethod
     def read(cls, kubectl: Kubectl, check_alive: Callable[[], None] = lambda: None) -> Discovery:
-        """Ask a server. It lists a new API version, such as one that k3s adds, a moment before it serves it."""
+        """Return what a server serves. It lists a new API version, such as one of k3s, a moment before that."""
 
         def get(path: str) -> JSON:
             def probe() -> tuple[JSON | None, str]:

@@ -64,7 +64,7 @@ class Installation:
         return {definition for definition, is_created in zip(definitions, created, strict=True) if is_created}
 
     def is_established(self, definition: Definition) -> bool:
-        """Wait for a definition. It is never established if another one has taken its names."""
+        """Return whether a definition gets established. It never does if another one has taken its names."""
 
         def probe() -> tuple[dict[str, str] | None, str]:
             stored = parse_object(self._kubectl.raw(f"{_DEFINITIONS}/{definition.name}"))
@@ -117,7 +117,7 @@ def _list_choices(stand_in: JSON, scope: Scope) -> Iterator[Object]:
 
 
 def send(kubectl: Kubectl, path: str, obj: JSON, *, is_new_kind: bool = False) -> Reply:
-    """Send an object until the server gives a verdict, or its time is up.
+    """Return the reply to an object, which is sent until the server gives a verdict or its time is up.
 
     A busy server times out or asks to come back, and serves a new kind only after a moment. An admission plugin may
     refuse with status 500, as for an empty ``runtimeClassName``; a fault would not recur in the same words.

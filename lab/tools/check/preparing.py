@@ -75,7 +75,7 @@ def _list_ports(spec: JSON) -> list[JSON]:
 
 
 def _remove_addresses(spec: JSON) -> None:
-    """The lab's cluster has one range, of IPv4."""
+    """Remove what depends on a cluster's address ranges. The lab's cluster has one, of IPv4."""
     if _is_address(spec.get("clusterIP")):
         del spec["clusterIP"]
     if isinstance(spec.get("clusterIPs"), list) and all(map(_is_address, spec["clusterIPs"])):

@@ -19,7 +19,7 @@ from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 
 def render_charts(source: InputParts, discovery: Discovery) -> list[ChartRendering]:
-    """Render each chart with each of its values. The cluster has the CustomResourceDefinitions of the input.
+    """Return each chart's rendering with each of its values, for a cluster with the CRDs of the input.
 
     Those in the templates of a chart are known only afterwards. So a chart that may ask for them is rendered again.
     """

@@ -170,7 +170,7 @@ def _summarize(result: PartResult) -> dict[Cell, object]:
 
 
 def _separate_from_owner(result: PartResult, results: Mapping[str, PartResult]) -> list[PartResult]:
-    """Keep of a pod only what its workload does not say: whether admission refuses it, and its class.
+    """Return the results. A pod keeps what its workload does not say: whether admission refuses it, and its class.
 
     The controller of a custom resource creates the pod even if the input lacks its definition.
     """

@@ -72,7 +72,7 @@ def _name_output(part: ObjectPart) -> str:
 
 
 def _build_scope(reaching: Sequence[ObjectPart], part: ObjectPart) -> Scope:
-    """A namespace has one object of each kind and name. Of several, take the nearest."""
+    """Return the scope of a part. Of several objects with one kind and name, it has the nearest."""
     labels: JSON = {}
     limit_ranges = []
     classes = []

@@ -42,7 +42,7 @@ class Servers:
         raise NodeError("no API server can be started; see the errors above")
 
     def _fetch(self, cell: Cell) -> Binaries | None:
-        """Get the binaries of a version. A failure is reported once."""
+        """Return the binaries of a version, or None after a failure, which is reported once."""
         if cell not in self._binaries:
             self._binaries[cell] = None
             with _report_failure(cell):
@@ -66,7 +66,7 @@ class Servers:
         return exchanges
 
     def _ask_together(self, cells: Sequence[Cell], source: InputParts) -> dict[Cell, Exchange]:
-        """Only this thread can run helm. After a signal, the servers stop first, which ends the other threads."""
+        """Return each version's answers. Helm runs in this thread. A signal stops the servers, and so the others."""
         available = list(filter(self._fetch, cells))
         exchanges = {}
         with ThreadPoolExecutor(len(cells)) as pool, ExitStack() as stack:
@@ -88,7 +88,7 @@ class Servers:
 
 @contextmanager
 def _report_failure(cell: Cell) -> Iterator[None]:
-    """A version that fails does not keep the others from answering."""
+    """Report the failure of a version, so that the others can still answer."""
     try:
         yield
     except NodeError as error:

@@ -13,7 +13,7 @@ from lab.tools.reader.walk import InputReader, InputSelection
 
 
 def check(selection: InputSelection, cells: Sequence[Cell], servers: Servers, *, allows_unjudged: bool) -> CheckVerdict:
-    """Read the input, and have the API server of each version judge it. The newest kubectl builds kustomizations."""
+    """Return the verdict of each version's API server on the input. The newest kubectl builds kustomizations."""
     source = read_parts(InputReader(selection, partial(servers.find_kubectl, cells)))
     verdict = CheckVerdict.reach(cells, servers.ask(cells, source), allows_unjudged=allows_unjudged)
     verdict.require_objects(selection.listing.name, selection.namespace)

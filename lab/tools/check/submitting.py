@@ -50,7 +50,7 @@ class _Server:
         self._namespace_causes: Mapping[str | None, tuple[RejectionCause, ...]] = {}
 
     def judge_all(self, submissions: Sequence[Submission]) -> dict[str, ServerAnswer]:
-        """Judge a prerequisite before it is created, and a custom resource last, while its definition settles."""
+        """Return the answers by key. A prerequisite is judged before it is created, and a custom resource last."""
         names = list({entry.namespace for entry in submissions if entry.namespace})
         self._namespace_causes = dict(zip(names, map_in_threads(self._judge_namespace_name, names), strict=True))
         custom = [entry for entry in submissions if self._find_built_in(entry) is None]

@@ -47,7 +47,7 @@ class CheckVerdict:
     def reach(
         cls, cells: Sequence[Cell], exchanges: Mapping[Cell, Exchange], *, allows_unjudged: bool = False
     ) -> CheckVerdict:
-        """Judge the answers of at least one version."""
+        """Return the verdict on the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
         ordered = {cell: exchanges[cell] for cell in versions}
         results = list_results(ordered)

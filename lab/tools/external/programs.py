@@ -117,7 +117,7 @@ def run_all(
 
 
 def _blame_old_helm(commands: Sequence[Sequence[str]], results: list[ToolResult], runner: _Runner) -> list[ToolResult]:
-    """Add the version of helm to its errors, if it is too old. One that has reached a limit is not asked."""
+    """Return the results, with the version of a helm that is too old. One that has reached a limit is not asked."""
     failed = [index for index, result in enumerate(results) if commands[index][0] == "helm" and result.error]
     if not failed or runner.has_reached_limit:
         return results
@@ -266,6 +266,6 @@ def _extract_reason(stderr: str) -> str:
 
 
 def shorten_paths(message: str) -> str:
-    """Make the paths in a message relative to the working directory."""
+    """Return a message whose paths are relative to the working directory."""
     prefix = re.escape(os.getcwd() + os.sep)
     return re.sub(rf"(?<![\w:/.-]){prefix}", "", message)

@@ -110,7 +110,7 @@ class _Values:
         return found
 
     def _is_private(self, word: str, token: str) -> bool:
-        """A parser can quote only the start of a value."""
+        """Return whether a word may be a value, or the start of one that a parser quotes."""
         if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, set(word.split(".")) - _TERMS)):
             return True
         is_quoted = re.search(rf"""(?<!\w)["'`]{re.escape(word)}""", token) is not None

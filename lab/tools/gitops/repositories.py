@@ -181,7 +181,7 @@ def _find_clone(file: str) -> Path | None:
 
 
 def _list_remotes(clone: Path) -> list[str]:
-    """Read the configuration directly: a CI image may have no git, and git refuses a clone of another user."""
+    """Return the URLs in the configuration. A CI image may have no git, and git refuses a clone of another user."""
     folder = clone / ".git"
     with suppress(UnreadableText):
         if folder.is_file():

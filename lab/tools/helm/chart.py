@@ -183,7 +183,7 @@ class Chart:
         return [path for path in paths if self.may_read(path) and not path.startswith(("templates/", "charts/"))]
 
     def _drop_ignored(self, names: list[str]) -> list[str]:
-        """Apply ``.helmignore`` as Helm does, to a directory that it loads. With a negation, ignore nothing."""
+        """Return the names that ``.helmignore`` leaves in a directory. If it has a negation, that is all of them."""
         is_outermost = self.is_linked or (self._depth == 0 and self._members is None)
         text = (self.read(".helmignore") or "") if is_outermost else ""
         lines = [line.strip() for line in text.splitlines()]
@@ -289,7 +289,7 @@ def parse_mapping(text: str) -> Object:
 
 
 def _is_ignored(name: str, pattern: str) -> bool:
-    """A pattern with a slash matches the start of a path, and any other one a part of it."""
+    """Return whether a pattern matches: one with a slash the start of the path, and any other one a part of it."""
     parts = name.split("/")
     if pattern.endswith("/"):
         parts.pop()

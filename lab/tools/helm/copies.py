@@ -68,7 +68,7 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
 
 
 def _pack(chart: Chart) -> bytes:
-    """Let helm pack a chart as the only dependency of an empty one, so that it has nothing to download."""
+    """Return the archive of a chart. As the only dependency of an empty chart, it needs no download."""
     with tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
         _copy(chart, os.path.join(folder, "source"), ())
         dependency = {"name": chart.name, "version": ">=0.0.0-0", "repository": "file://../source"}

@@ -168,7 +168,7 @@ def split_documents(text: str) -> Iterator[Document]:
 
 
 def _starts_alternative(document: Document, literal: str) -> bool:
-    """The branches of a condition can each have a whole object, without a separator between them."""
+    """Return whether a further object starts. The branches of a condition need no separator between theirs."""
     declaration = _TYPE.match(literal) if document.has_body else None
     return declaration is not None and (declaration[1] == "kind" or bool(document.api_versions))
 

@@ -23,7 +23,7 @@ class ValuesFile(NamedTuple):
 
 @contextmanager
 def open_values(arguments: Sequence[str]) -> Iterator[list[ValuesFile]]:
-    """Read each stream once, into a private file that is removed afterwards."""
+    """Yield the values files. Each stream is read once, into a private file that is removed afterwards."""
     names = [name for argument in arguments for name in _split(argument)]
     streams = [name for name in dict.fromkeys(names) if _is_stream(name)]
     copies = {}
@@ -38,7 +38,7 @@ def open_values(arguments: Sequence[str]) -> Iterator[list[ValuesFile]]:
 
 
 def _split(argument: str) -> list[str]:
-    """Helm takes a list of files with commas."""
+    """Return the files of an argument. Helm takes a list with commas."""
     return [argument] if '"' in argument else argument.split(",")
 
 

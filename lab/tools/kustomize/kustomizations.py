@@ -99,7 +99,7 @@ class Kustomizations:
         self._make_absolute = functools.cache(os.path.abspath)
 
     def __getstate__(self) -> dict[str, Any]:
-        """A cache cannot be sent to the process of a remote node."""
+        """Return all but the caches, which cannot be sent to the process of a remote node."""
         return {name: value for name, value in vars(self).items() if not hasattr(value, "cache_clear")}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
@@ -248,7 +248,7 @@ class Kustomizations:
 
 
 def _extend_inclusion(outer: Inclusion, members: Iterable[Kustomization]) -> Inclusion:
-    """The outermost namespace wins, and a component changes the resources of whatever includes it."""
+    """Return an inclusion with the patches of a kustomization and its components. The outermost namespace wins."""
     namespace = outer.namespace
     patches = outer.patches
     for entry in members:
@@ -407,5 +407,5 @@ def _get_list(value: Mapping[str, Any], key: str) -> list[Any]:
 
 
 def _matches(pattern: str, text: str) -> bool:
-    """Any pattern that is more than a name may match: this does not evaluate regular expressions from the input."""
+    """Return whether a pattern may match. Any regular expression may, because none from the input is evaluated."""
     return pattern == text or not re.fullmatch(r"[\w.-]+", pattern)

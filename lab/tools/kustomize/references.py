@@ -133,7 +133,7 @@ class References:
                 self._add_file(folder, "path", str(name))
 
     def _resolve(self, folder: str, name: str) -> str:
-        """Resolve a name as Kustomize does: ``..`` first, then links."""
+        """Return the path of a name. As in Kustomize, ``..`` is resolved before links."""
         path = os.path.normpath(os.path.join(folder, name.replace("\0", "")))
         target = os.path.realpath(path)
         if target != path:

@@ -127,7 +127,7 @@ class PodFinder:
                 self.account.add(entry)
 
     def _skip_sources(self) -> None:
-        """A GitRepository of Flux may come after the objects that refer to it."""
+        """Record the sources that the input does not show. Their GitRepository may have come after them."""
         for item, sources in self._sources:
             if gap := self._repositories.find_gap(sources, item.file):
                 self.recorder.add_object(item, gap)
@@ -224,7 +224,7 @@ class PodFinder:
                 self.skip_scalars(source.text, source.file)
 
     def split(self, item: Item, minors: tuple[int, ...] = ()) -> Iterator[Workload]:
-        """Account for an object and yield its complete workloads."""
+        """Yield the complete workloads of an object, and account for the rest of it."""
         try:
             matches = [match for match in search(item) if isinstance(match, Workload)]
         except UsageError as error:
@@ -310,7 +310,7 @@ class PodFinder:
                 self.recorder.add_kustomization(inclusion.root)
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
-        """See :meth:`lab.tools.pods.scope.Scopes.place`."""
+        """Return the placements of a workload, and remember which objects reach it."""
         placements = self.scopes.place(file, namespace, kind, name)
         for placement in placements:
             self._reached.update(obj.key for obj in placement.context)

@@ -122,7 +122,7 @@ def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) 
 
 
 def download_dependencies(chart: Chart, downloader: ChartDownloader | None) -> ToolResult | None:
-    """Give a chart the dependencies that it lacks. Return the failure, if there is one."""
+    """Return None once a chart has the dependencies that it lacked, or else the failure of their download."""
     try:
         if downloader:
             downloader.complete(chart)

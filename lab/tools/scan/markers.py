@@ -63,7 +63,7 @@ def locate_in_builds(
 
 
 def _is_embedded(written: ScanDiagnosis, finding: ScanDiagnosis, sources: set[object]) -> bool:
-    """Kustomize renames nothing in a string."""
+    """Return whether a finding of a build is one in a string of its sources, where Kustomize renames nothing."""
     is_same = (written.kind, written.name, written.reason) == (finding.kind, finding.name, finding.reason)
     return is_same and identify_file(written.file) in sources
 

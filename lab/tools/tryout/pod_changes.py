@@ -126,7 +126,7 @@ def _compare_pair(old: Measured, new: Measured, titles: Mapping[str, str], said:
 
 
 def _is_about_the_input(quantity: Quantity, pods: Mapping[str, Subject], is_watch: bool) -> bool:
-    """Leave out the lab's own pods, the workloads, which the opening has, and what differs between any two runs.
+    """Return False for the lab's own pods, for the workloads, and for what differs between any two runs.
 
     In a watch, that is the usage and the timing of the pods' programs. Their outcomes stand for them.
     """
@@ -146,7 +146,7 @@ def identify_workload(subject: Subject) -> Hashable:
 
 
 def _identify(change: Change) -> Hashable:
-    """A field of the pod has a longer path in the workload."""
+    """Return what a change of a pod shares with that of its workload, where the field has a longer path."""
     field = "" if change.effect in _ABOUT_THE_WHOLE else change.topic.rpartition(".")[2]
     return identify_workload(change.owner), change.effect, field
 

@@ -51,7 +51,7 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
 def _check_first(
     trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
 ) -> TryReport:
-    """The API servers run without a node. Their verdict is printed whatever happens to the pods."""
+    """Return the report from local nodes. The verdict of the API servers is printed whatever happens to the pods."""
     # Only the pods of a chart depend on the servers. Any other problem with the pods is reported before they start.
     source = None if parts.charts else find_pods(trial, reader, parts, {})
     servers = Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say)
@@ -75,7 +75,7 @@ def _check_first(
 def _check_on_the_nodes(
     trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
 ) -> TryReport:
-    """Each version gets one remote node, which judges the objects and then runs the pods."""
+    """Return the report from one remote node for each version, which judges the objects and then runs the pods."""
     source = find_pods(trial, reader, parts, {})
     plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)
     _require_plan(plan)
