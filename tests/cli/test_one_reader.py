@@ -1,5 +1,6 @@
 """`lab check`, `lab try`, `lab why` and `lab scan` give one account of a folder."""
 
+import io
 import json
 import shutil
 
@@ -103,3 +104,19 @@ def test_a_scan_names_the_values_files_that_the_check_renders(ask):
     named = {entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]}
 
     assert rendered == named == values.keys()
+
+
+def test_a_piped_pod_gets_no_defaults_from_a_base_that_its_overlay_changes(ask, monkeypatch):
+    limits = write_object(
+        "LimitRange", "small, namespace: shop", rest="spec: {limits: [{type: Container, default: {cpu: 1}}]}"
+    )
+    patch = "{target: {kind: LimitRange}, patch: '- {op: remove, path: /spec/limits/0/default}'}"
+    write_files(
+        {"shop/limits.yaml": limits, "shop/kustomization.yaml": f"resources: [limits.yaml]\npatches: [{patch}]"}
+    )
+    pod = write_object("Pod", "web", rest="spec: {resources: {}, containers: [{name: a, image: a}]}")
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(pod.encode())))
+
+    document, _ = ask("scan shop - --render -n shop")
+
+    assert [finding["affected"] for finding in document["findings"]] == ["no"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import os
 from collections.abc import Sequence
 from pathlib import Path
@@ -56,6 +57,13 @@ class Listing:
         if path not in self._streams:
             self._streams[path] = read_text(path)
         return self._streams[path]
+
+    def drop_streams(self) -> Listing:
+        """Return a listing without the pipes that were read."""
+        listing = copy.copy(self)
+        listing.paths = [path for path in self.paths if path not in self._streams]
+        listing.files = {key: listed for key, listed in self.files.items() if listed.path not in self._streams}
+        return listing
 
     def has(self, file: str) -> bool:
         """Return whether a file is listed, by any of its names."""

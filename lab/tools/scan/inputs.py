@@ -27,7 +27,7 @@ from lab.tools.fragments import EMBEDDED, RELEVANT
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
-from lab.tools.reader.walk import InputReader, InputText
+from lab.tools.reader.walk import InputReader, InputSelection, InputText
 from lab.tools.scan.answer import Report
 from lab.tools.scan.cure import POLICY
 from lab.tools.scan.diagnosis import ScanDiagnosis, format_title
@@ -62,12 +62,13 @@ class Scan:
         for source in self._finder.open():
             self.add_text(source.text, source.file, source.named)
         self._plain: list[ScanDiagnosis] = []
-        """What a scan without rendering finds."""
+        """What a scan without rendering finds in the files. No rendering replaces a pipe."""
         if rendering := self._finder.rendering:
             for unit in rendering.list_charts():
                 self._note_default_values(unit.root, self._finder.charts.open(unit.root).chart)
             if any(unit.outputs for unit in rendering.units):
-                written = InputReader(replace(self._selection, renders=False), known_charts=reader.known_charts)
+                files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
+                written = InputReader(files, known_charts=reader.known_charts)
                 plain = Scan(written, templates=templates, version=version)
                 self._plain = plain.finish(is_final=False).diagnoses
 
