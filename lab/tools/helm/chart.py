@@ -77,6 +77,11 @@ class Chart:
         """Its name in ``Chart.yaml``."""
         return str(self._metadata.get("name"))
 
+    @property
+    def is_library(self) -> bool:
+        """Whether it creates nothing by itself."""
+        return self._metadata.get("type") == "library"
+
     @classmethod
     def open(cls, path: str) -> Chart:
         """Return the chart in a directory or an archive."""
@@ -120,7 +125,7 @@ class Chart:
 
     def list_manifests(self) -> list[str]:
         """Return the templates whose output Helm installs."""
-        if self._metadata.get("type") == "library":
+        if self.is_library:
             return []
         names = [name for name in self.templates if not posixpath.basename(name).startswith(("_", "."))]
         return [name for name in names if not name.endswith("NOTES.txt")]

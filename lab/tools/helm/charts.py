@@ -6,8 +6,6 @@ import os
 import re
 from pathlib import Path
 
-from lab.manifest.read import read_objects
-
 CHART_FILE = "Chart.yaml"
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 DEFAULT_FILES = (CHART_FILE, "values.yaml", "values.schema.json")
@@ -27,17 +25,6 @@ def find_chart(folder: str) -> str | None:
 
 def _is_chart(folder: Path) -> bool:
     return os.path.isfile(folder / CHART_FILE)
-
-
-def list_helm_flags(chart: str) -> list[str] | None:
-    """Return the flags that ``helm template`` needs; None for a library chart, which creates nothing."""
-    for item in read_objects(os.path.join(chart, CHART_FILE)):
-        if item.value.get("type") == "library":
-            return None
-        if item.value.get("dependencies"):
-            return ["--dependency-update"]
-    # Charts of apiVersion v1 list their dependencies in a file of their own.
-    return ["--dependency-update"] if os.path.isfile(os.path.join(chart, "requirements.yaml")) else []
 
 
 def is_part(file: str, chart: str) -> bool:

@@ -6,7 +6,7 @@ import functools
 import os
 from typing import TYPE_CHECKING
 
-from lab.tools.helm.charts import DEFAULT_FILES, find_chart, is_part, list_helm_flags, name_in_chart
+from lab.tools.helm.charts import DEFAULT_FILES, find_chart, is_part, name_in_chart
 
 if TYPE_CHECKING:
     from lab.tools.helm.coverage import ChartTemplates
@@ -18,7 +18,6 @@ class Charts:
     def __init__(self) -> None:
         self.find = functools.cache(find_chart)
         self.is_template = functools.cache(self._is_template)
-        self.list_helm_flags = functools.cache(list_helm_flags)
         self._templates: dict[str, ChartTemplates] = {}
 
     def open(self, chart: str) -> ChartTemplates:

@@ -58,7 +58,7 @@ class Recorder:
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or self._charts.is_part(file, chart) or self._charts.list_helm_flags(chart) is None:
+        if is_unrendered or self._charts.is_part(file, chart) or self._charts.open(chart).chart.is_library:
             self.add_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
@@ -75,10 +75,11 @@ class Recorder:
 
     def add_chart(self, chart: str) -> None:
         """Record a chart, unless it was rendered or is a library."""
-        flags = self._charts.list_helm_flags(chart)
+        opened = self._charts.open(chart).chart
         entry = self._find_failure(chart, CHART)
-        if flags is None or entry is None:
+        if opened.is_library or entry is None:
             return
+        flags = ["--dependency-update"] if opened.declared else []
         if "kubeVersion" in entry.error:
             flags = ["--kube-version=VERSION"]
         elif entry.gap in (Gap.CHART_FAILED, Gap.EMPTY):

@@ -117,7 +117,7 @@ def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) 
             continue
         if selection.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
             folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
-    applications = [folder for folder in folders.values() if known.list_helm_flags(folder) is not None]
+    applications = [folder for folder in folders.values() if not known.open(folder).chart.is_library]
     return [folder for folder in applications if not listing.exclusions.exclude(os.path.join(folder, CHART_FILE))]
 
 
