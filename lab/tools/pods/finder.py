@@ -112,19 +112,14 @@ class PodFinder:
             elif unit.failure:
                 self.recorder.add_kustomization(unit.root)
             yield from chain.from_iterable(unit.outputs.values())
-            if unit.is_chart and unit.outputs:
-                self._skip_disabled_templates(unit)
+            if unit.chart:
+                for entry in unit.chart.list_gaps(self.recorder.format_rendering(unit.root, "--values=VALUES.yaml")):
+                    if self.has_template(unit.root, entry.file):
+                        self.account.add(entry)
 
-    def _skip_disabled_templates(self, unit: RenderedUnit) -> None:
-        from lab.tools.helm import accounting
-
-        templates = self.charts.open(unit.root)
-        excluded = accounting.list_excluded(templates, self.exclusions)
-        command = self.recorder.format_rendering(unit.root, "--values=VALUES.yaml")
-        for entry in accounting.describe(templates, unit.by_source, excluded, command):
-            # The input may be only a part of the chart.
-            if self.listing.has(entry.file) or self.listing.has(os.path.join(unit.root, charts.CHART_FILE)):
-                self.account.add(entry)
+    def has_template(self, chart: str, file: str) -> bool:
+        """Return whether a file of a chart is in the input, which may be only a part of that chart."""
+        return self.listing.has(os.path.join(chart, charts.CHART_FILE)) or self.listing.has(file)
 
     def _skip_sources(self) -> None:
         """Record the sources that the input does not show. Their GitRepository may have come after them."""

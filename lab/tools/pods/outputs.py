@@ -9,15 +9,13 @@ from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
 
-from lab.core.formatting import group_pairs
 from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm import charts
 from lab.tools.helm import versions as helm
-from lab.tools.helm.accounting import list_excluded
-from lab.tools.helm.known_charts import Charts
-from lab.tools.helm.template import TemplateCall
+from lab.tools.helm.chart_output import ChartOutput
+from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.pods import repetitions
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
 from lab.tools.reader.walk import InputReader, InputText
@@ -34,16 +32,13 @@ class RenderedUnit:
     root: str
     is_chart: bool
     failure: Unjudged | None = None
-    call: TemplateCall | None = None
-    """The one that has rendered a chart for its newest version."""
+    chart: ChartOutput | None = None
     sources: set[object] = field(default_factory=set)
     """The identities of the files that a kustomization reads."""
     workload_files: frozenset[str] = frozenset()
     """Those of them that define pods. Kustomizations that share one are alternatives."""
     outputs: dict[str, list[InputText]] = field(default_factory=dict)
     """The rendered objects, by the file that they are attributed to."""
-    by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
-    """The output of a chart, by the name that helm gives to its template."""
     namespaces: set[str] = field(default_factory=set)
     """The namespaces in the output of a kustomization."""
 
@@ -76,8 +71,8 @@ class RenderedInput:
         self._by_output: dict[str, RenderedUnit] = {}
         for unit in self.units:
             self._by_output |= dict.fromkeys(unit.outputs, unit)
-        rendered = [unit for unit in self.units if unit.outputs]
-        self._charts = {os.path.abspath(unit.root): unit for unit in rendered if unit.is_chart}
+        self.charts = {unit.root: unit.chart for unit in self.units if unit.chart}
+        self._by_chart_path = {os.path.abspath(unit.root): unit for unit in self.units if unit.chart}
         self._output_files = set(map(identify_file, self._by_output))
         self._replaced = self._identify_replaced_files()
         reader.kustomizations.replace_roots((), {file: unit.root for file, unit in self._by_output.items()})
@@ -114,14 +109,10 @@ class RenderedInput:
     def find_chart_unit(self, path: str) -> RenderedUnit | None:
         """Return the rendered chart that a file or directory is a part of."""
         for parent in _list_parents(path):
-            unit = self._charts.get(parent)
+            unit = self._by_chart_path.get(parent)
             if unit and self._known_charts.is_part(path, unit.root):
                 return unit
         return None
-
-    def list_charts(self) -> list[RenderedUnit]:
-        """Return the charts that were rendered."""
-        return list(self._charts.values())
 
     def list_builds(self, file: str) -> list[RenderedUnit]:
         """Return the kustomizations that were built from a file."""
@@ -210,13 +201,15 @@ def _list_charts(reader: InputReader, releases: Mapping[int, str], served: Serve
 def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], reader: InputReader) -> RenderedUnit:
     errors = {minors: own.error for minors, own in by_minors.items() if own.error}
     outputs = {minors: own.output for minors, own in by_minors.items() if not own.error}
-    unit = RenderedUnit(folder, is_chart=True, call=by_minors[max(outputs)].call if outputs else None)
-    unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
-    excluded = list_excluded(reader.known_charts.open(folder), reader.listing.exclusions) if outputs else set()
-    for source, texts in unit.by_source.items():
-        file = _attribute(folder, source, reader.known_charts)
-        kept = [] if source in excluded else texts
-        unit.outputs.setdefault(file, []).extend(InputText(text, file, source=f"{folder}: {source}") for text in kept)
+    unit = RenderedUnit(folder, is_chart=True)
+    if merged := list(helm.merge_versions(outputs, is_partial=bool(errors))):
+        templates = reader.known_charts.open(folder)
+        unit.chart = ChartOutput(templates, by_minors[max(outputs)].call, merged, reader.listing.exclusions)
+        for source, text in merged:
+            file = _attribute(source, templates)
+            texts = unit.outputs.setdefault(file, [])
+            if source not in unit.chart.excluded:
+                texts.append(InputText(text, file, source=f"{folder}: {source}"))
     if errors:
         gap = by_minors[min(errors)].gap or Gap.CHART_FAILED
         unit.failure = Unjudged(gap, folder, CHART, helm.describe_failure(errors, len(by_minors)))
@@ -225,9 +218,9 @@ def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], r
     return unit
 
 
-def _attribute(chart: str, source: str, known_charts: Charts) -> str:
+def _attribute(source: str, templates: ChartTemplates) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
-    template = known_charts.open(chart).by_source.get(source)
+    template = templates.by_source.get(source)
     if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):
         return template.location.name
-    return known_charts.open(chart).chart.location.join(charts.CHART_FILE).name
+    return templates.chart.location.join(charts.CHART_FILE).name

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.core.formatting import group_pairs
-from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
+from lab.tools.helm.chart_output import is_excluded
 from lab.tools.helm.charts import CHART_FILE
 from lab.tools.helm.versions import split_by_template
 from lab.tools.reader.charts import ChartInput

@@ -64,8 +64,8 @@ class Scan:
         self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds in the files. No rendering replaces a pipe."""
         if rendering := self._finder.rendering:
-            for unit in rendering.list_charts():
-                self._note_default_values(unit.root, self._finder.charts.open(unit.root).chart)
+            for root, output in rendering.charts.items():
+                self._note_default_values(root, output.templates.chart)
             if any(unit.outputs for unit in rendering.units):
                 files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
                 written = InputReader(files, known_charts=reader.known_charts)
@@ -164,7 +164,7 @@ class Scan:
         if named.refusal:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
         if not values:
-            self._note_default_values(chart, named.templates.chart)
+            self._note_default_values(chart, named.output.templates.chart)
         file = f"{HELM}{chart}"
         self._rendered.named[file] = named
         self._finder.scopes.origins.add_named(file)

@@ -10,14 +10,13 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
-from lab.core.formatting import group_pairs
 from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.manifest.read import format_argument
 from lab.tools.external.programs import Access, Fault, ToolResult, run_all
-from lab.tools.helm import accounting
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
+from lab.tools.helm.chart_output import ChartOutput
 from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.helm.errors import explain_error
 from lab.tools.helm.template import TemplateCall, run_templates
@@ -48,14 +47,12 @@ class NamedChart:
         """Helm's reason, if ``kubeVersion`` excludes a version."""
         self._require_output(list(results.values()), minors)
         outputs = {group: result.output for group, result in results.items() if not result.error}
-        self._call = calls[max(outputs)]
-        self._by_source = group_pairs(helm.merge_versions(outputs))
+        merged = list(helm.merge_versions(outputs))
         # A chart that cannot be downloaded counts as unreadable.
         self._archive = b"" if local else _pull(name)
-        self.templates = ChartTemplates(local or Chart.unpack(Location(name), self._archive))
-        self._excluded = accounting.list_excluded(self.templates, selection.listing.exclusions)
-        included = [texts for source, texts in self._by_source.items() if source not in self._excluded]
-        self.manifests = "".join(text for texts in included for text in texts)
+        templates = ChartTemplates(local or Chart.unpack(Location(name), self._archive))
+        self.output = ChartOutput(templates, calls[max(outputs)], merged, selection.listing.exclusions)
+        self.manifests = "".join(text for source, text in merged if source not in self.output.excluded)
 
     def _require_output(self, results: Sequence[ToolResult], minors: helm.Minors) -> None:
         errors = [result.error for result in results if result.error]
@@ -72,17 +69,16 @@ class NamedChart:
     def list_unevaluated(self) -> list[Unjudged]:
         """Return the templates whose pods were not rendered."""
         command = shlex.join(["lab", "scan", f"--helm={format_argument(self._name)}", "--values=VALUES.yaml"])
-        return list(accounting.describe(self.templates, self._by_source, self._excluded, command))
+        return list(self.output.list_gaps(command))
 
     def prepare_trials(self, stack: ExitStack) -> OtherValues:
         """Return its trials. They may use a temporary copy, which lasts as long as ``stack``."""
-        call = self._call
         if self._archive:
             stack.enter_context(interrupt_on_signal())
             path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-chart-")), "chart.tgz")
             path.write_bytes(self._archive)
-            call = replace(call, chart=str(path))
-        return OtherValues(self.templates, call, self._by_source, self._excluded)
+            self.output.call = replace(self.output.call, chart=str(path))
+        return OtherValues(self.output)
 
 
 def _pull(chart: str) -> bytes:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections import deque
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
@@ -28,9 +28,9 @@ from lab.manifest.workloads import Workload, get_namespace
 from lab.tools.external import programs
 from lab.tools.fragments import mentions_pods
 from lab.tools.helm import versions as helm
-from lab.tools.helm.accounting import is_excluded
 from lab.tools.helm.chart import Location
-from lab.tools.helm.coverage import ChartTemplates, Outputs, Template
+from lab.tools.helm.chart_output import ChartOutput, is_excluded
+from lab.tools.helm.coverage import Outputs, Template
 from lab.tools.helm.documents import Document
 from lab.tools.helm.switches import Settings, Switches
 from lab.tools.helm.template import TemplateCall, run_templates
@@ -67,23 +67,18 @@ class _Reading(NamedTuple):
 
 
 class OtherValues:
-    """The trials of one chart. ``call`` renders it with its default values, and has printed ``defaults``."""
+    """The trials of one chart, which has the ``defaults`` with its default values."""
 
-    def __init__(
-        self,
-        templates: ChartTemplates,
-        call: TemplateCall,
-        defaults: Outputs,
-        excluded: Collection[str],
-    ) -> None:
-        self.templates = templates
-        self._call = call
-        self._defaults = defaults
-        self._namespace = call.namespace
-        self._sources = {name: entry for name, entry in templates.by_source.items() if name not in excluded}
+    def __init__(self, defaults: ChartOutput, is_in_input: Callable[[str], bool] = lambda file: True) -> None:
+        self.templates = templates = defaults.templates
+        self._call = defaults.call
+        self._defaults = defaults.by_source
+        self._namespace = defaults.call.namespace
+        listed = [entry for entry in templates.by_source.values() if is_in_input(entry.location.file)]
+        self._sources = {entry.source: entry for entry in listed if entry.source not in defaults.excluded}
         self._switches = Switches(templates.chart)
-        self._printed = {source: list(texts) for source, texts in defaults.items()}
-        self._evaluated = {source: list(texts) for source, texts in defaults.items()}
+        self._printed: dict[str, list[str]] = {source: list(texts) for source, texts in self._defaults.items()}
+        self._evaluated = {source: list(texts) for source, texts in self._printed.items()}
         self._readings: dict[tuple[str, str], _Reading] = {}
         self._found: dict[_Identity, tuple[Settings, ScanDiagnosis]] = {}
         self._tried: set[Settings] = set()

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING
 
-from lab.tools.helm import charts
 from lab.tools.pods.finder import PodFinder
 from lab.tools.scan.answer import Report
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
@@ -42,7 +41,7 @@ class RenderedFindings:
 
         for index, diagnosis in enumerate(self._report.diagnoses):
             if named := self.named.get(diagnosis.file):
-                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.templates)
+                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.output.templates)
         rendered = {line for diagnosis in self._report.diagnoses if diagnosis.affected for line in diagnosis.sources}
         self._report.diagnoses = [
             entry for entry in self._report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
@@ -59,14 +58,14 @@ class RenderedFindings:
         diagnoses = []
         for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
             unit = rendering.find_origin(diagnosis.file)
-            if unit and unit.is_chart:
-                diagnosis = locate_in_chart(diagnosis, self._finder.charts.open(unit.root))
+            if unit and unit.chart:
+                diagnosis = locate_in_chart(diagnosis, unit.chart.templates)
             diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
         self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
 
     def _try_other_values(self) -> None:
         """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
-        if not self.named and not (self._finder.rendering and self._finder.rendering.list_charts()):
+        if not self.named and not (self._finder.rendering and self._finder.rendering.charts):
             return
         from lab.tools.scan.other_values import try_all
 
@@ -81,23 +80,15 @@ class RenderedFindings:
 
     def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
         """Yield the trials of each chart without values of the user, and the files that its output is read as."""
-        from lab.tools.helm.accounting import list_excluded
         from lab.tools.scan.other_values import OtherValues
 
         for file, named in self.named.items():
             if not named.has_values:
                 yield named.prepare_trials(stack), [file]
-        rendering = self._finder.rendering
-        if rendering is None:
-            return
-        for unit in rendering.list_charts():
-            templates = self._finder.charts.open(unit.root)
-            excluded = list_excluded(templates, self._finder.exclusions)
-            if not self._finder.listing.has(os.path.join(unit.root, charts.CHART_FILE)):
-                sources = templates.by_source.items()
-                excluded |= {name for name, entry in sources if not self._finder.listing.has(entry.location.file)}
-            assert unit.call is not None
-            yield OtherValues(templates, unit.call, unit.by_source, excluded), unit.outputs
+        units = self._finder.rendering.units if self._finder.rendering else []
+        for unit in units:
+            if unit.chart:
+                yield OtherValues(unit.chart, partial(self._finder.has_template, unit.root)), unit.outputs
 
     def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
         from lab.tools.scan.templates import diagnose_chart
