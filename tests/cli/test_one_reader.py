@@ -3,6 +3,7 @@
 import io
 import json
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -120,3 +121,43 @@ def test_a_piped_pod_gets_no_defaults_from_a_base_that_its_overlay_changes(ask, 
     document, _ = ask("scan shop - --render -n shop")
 
     assert [finding["affected"] for finding in document["findings"]] == ["no"]
+
+
+def write_shop(files, extra=""):
+    write_files(write_chart("shop/app", a=write_deployment("{{ .Values.name }}"), b=extra))
+    write_files({"shop/app/values.yaml": "name: web\nresources: {}", **files})
+
+
+def test_values_are_found_although_a_template_may_read_any_file(ask):
+    files = {"shop/app/env/prod.yaml": "name: prod", "shop/app/config/app.yaml": "name: a\nport: 80"}
+    write_shop(files, '{{ .Files.Get (printf "%s/%s" "config" .Values.name) }}')
+
+    assert {part["values"] for part in ask("check shop")[0]["objects"]} == {None, "shop/app/env/prod.yaml"}
+    assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == ["shop/app/env/prod.yaml"]
+
+
+def test_values_in_a_hidden_folder_are_named_and_rendered_on_request(ask):
+    hidden = "shop/app/.env/prod.yaml"
+    write_shop({hidden: "name: prod", "shop/app/.github/workflows/test.yml": "name: test\njobs: {}"})
+
+    assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == [hidden]
+    assert [(part["file"], part["fails"]) for part in ask("check shop")[0]["not_judged"]] == [(hidden, False)]
+    assert hidden in {part["values"] for part in ask(f"check shop {hidden}")[0]["objects"]}
+
+
+def test_a_scan_names_no_values_outside_of_its_input(ask):
+    write_shop({"shop/database-values.yaml": "size: 1"})
+    assert ask("scan shop/app --render")[0]["unused_values"] == []
+
+
+@pytest.mark.parametrize("file", ["shop/app/env/prod.yaml", "shop/values-prod.yaml"])
+def test_values_with_requests_get_the_command_that_renders_them(ask, file):
+    write_shop({file: "resources: {requests: {cpu: 1}}"})
+    [entry] = ask("scan shop --render")[0]["not_evaluated"]
+    assert entry["command"] == f"helm template --values={file} shop/app | lab scan -"
+
+
+def test_a_link_to_a_chart_has_the_values_beside_that_chart(ask):
+    write_shop({"shop/values-prod.yaml": "name: prod"})
+    Path("linked").symlink_to("shop/app")
+    assert {part["name"] for part in ask("check linked")[0]["objects"]} == {"Deployment web", "Deployment prod"}

@@ -6,6 +6,7 @@ import os
 import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import chain
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from lab.tools.helm import versions as helm
 from lab.tools.helm.chart_output import ChartOutput
 from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.pods import repetitions
+from lab.tools.reader.charts import list_values_files
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
 from lab.tools.reader.walk import InputReader, InputText
 from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
@@ -113,6 +115,13 @@ class RenderedInput:
             if unit and self._known_charts.is_part(path, unit.root):
                 return unit
         return None
+
+    @cached_property
+    def other_values(self) -> dict[str, str]:
+        """The chart of each values file that was not rendered."""
+        return {
+            file: root for root, own in self.charts.items() for file in list_values_files(root, own.templates.chart)
+        }
 
     def list_builds(self, file: str) -> list[RenderedUnit]:
         """Return the kustomizations that were built from a file."""

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.workloads import ContextObject, Object, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
-from lab.tools.helm import charts
 from lab.tools.pods.scope import Scopes
 from lab.tools.reader.listing import is_manifest
 from lab.tools.reader.walk import InputReader
@@ -60,9 +59,6 @@ class Recorder:
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
         if is_unrendered or self._charts.is_part(file, chart) or self._charts.open(chart).chart.is_library:
             self.add_chart(chart)
-        elif charts.is_values_file(file):
-            # Only the default values were rendered.
-            self._account.add(Unjudged(gap, file, command=self.format_rendering(chart, f"--values={file}")))
         else:
             self._account.add(Unjudged(gap, file, command=command))
 
@@ -71,6 +67,8 @@ class Recorder:
             return f"{self._lab} {_quote(file)}"
         if gap is Gap.TEMPLATE and file.endswith(".jsonnet"):
             return self._pipe(f"jsonnet {_quote(file)}")
+        if gap is Gap.TEMPLATE and self._rendering and (chart := self._rendering.other_values.get(file)):
+            return self.format_rendering(chart, f"--values={file}")
         return self._live
 
     def add_chart(self, chart: str) -> None:
@@ -106,7 +104,7 @@ class Recorder:
     def add_object(self, item: Item, gap: Gap) -> None:
         """Record an object that may create, change or reject pods."""
         if self._scopes.is_selected(item.file, get_namespace(item.value)):
-            command = self._format_dry_run() if gap is Gap.ADMISSION else self._live
+            command = self._format_dry_run() if gap is Gap.ADMISSION else self._format_file_command(item.file, gap)
             self._account.add(_describe_object(item, gap, command))
 
     def _format_dry_run(self) -> str:

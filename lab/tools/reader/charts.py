@@ -19,7 +19,7 @@ from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, nam
 from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
-from lab.tools.reader.listing import ListedFile, Listing
+from lab.tools.reader.listing import ListedFile, Listing, is_tool_directory
 from lab.tools.reader.objects import has_object
 from lab.tools.reader.parts import Role
 from lab.tools.reader.walk import InputSelection
@@ -30,6 +30,8 @@ _RENDERED_FOLDERS = ("templates/", "charts/")
 _NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/")
 _TOP_KEY = re.compile(r"^([\w-]+):", re.MULTILINE)
 """The keys of a file that does not parse."""
+_HIDDEN = re.compile(r"(?:^|/)\.[^./]")
+_MOST_KEYS = 0.5
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
 
@@ -72,7 +74,7 @@ class FoundCharts:
 
     def may_be_values(self, path: str) -> bool:
         """Return whether a file looks like the values of one of the charts."""
-        return any(_has_values(path, entry.chart) for entry in self.inputs)
+        return any(_rate_values(path, entry.chart) > _MOST_KEYS for entry in self.inputs)
 
 
 def find_charts(selection: InputSelection, known: Charts) -> FoundCharts:
@@ -161,6 +163,9 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
         name = format_file_name(path)
         if listing.exclusions.exclude(path):
             continue
+        if _HIDDEN.search(name_in_chart(path, folder)) and not listing.has(path):
+            found.gaps.append(Unjudged(Gap.NOT_ENTERED, name, "values file"))
+            continue
         text = read_if_possible(path)
         if text.startswith(VAULT) or "sops" in parse_mapping(text):
             found.files.add(identify_file(path))
@@ -172,33 +177,36 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
 
 
 def list_values_files(folder: str, chart: Chart) -> list[str]:
-    """Return those in a chart, and those next to it if it has no sibling. In the chart, one known key suffices."""
-    inside = []
+    """Return those in a chart, and those next to it if it has no sibling."""
+    paths = []
     for directory, folders, names in os.walk(folder):
-        own = [name for name in folders if not name.startswith(".") and not Path(directory, name, CHART_FILE).exists()]
-        folders[:] = sorted(own)
-        inside += [os.path.join(directory, name) for name in sorted(names) if not name.startswith(".")]
-    inside = [path for path in inside if not name_in_chart(path, folder).startswith(_NO_VALUES_FOLDERS)]
-    inside = [path for path in inside if is_values_file(path) or not chart.may_read(name_in_chart(path, folder))]
-    paths = [path for path in inside if _has_values(path, chart, least_share=0)]
-    parent = Path(folder, os.pardir)
+        own = [name for name in folders if not Path(directory, name, CHART_FILE).exists()]
+        folders[:] = sorted(name for name in own if not is_tool_directory(os.path.join(directory, name)))
+        inside = [os.path.join(directory, name) for name in sorted(names) if not name.startswith((".#", "._"))]
+        paths += [path for path in inside if _has_own_values(path, name_in_chart(path, folder), chart)]
+    parent = Path(os.path.realpath(folder) if Path(folder).is_symlink() else folder, os.pardir)
     if len(list(parent.glob(f"*/{CHART_FILE}"))) == 1 and not (parent / CHART_FILE).exists():
         around = sorted([*parent.glob("[!.]*"), *parent.glob("values/*")])
-        paths += [path for path in map(str, around) if _has_values(path, chart)]
+        paths += [path for path in map(str, around) if _rate_values(path, chart) > _MOST_KEYS]
     own_files = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
     return [os.path.normpath(path) for path in paths if identify_file(path) not in own_files]
 
 
-def _has_values(path: str, chart: Chart, least_share: float = 0.5) -> bool:
-    """Return whether a file has the name of a values file, or more than this share of its keys are the chart's."""
+def _has_own_values(path: str, name: str, chart: Chart) -> bool:
+    """Return whether a file in a chart has values. One known key suffices, unless it is hidden or may be data."""
+    share = 0 if name.startswith(_NO_VALUES_FOLDERS) else _rate_values(path, chart)
+    return share == 1 or (share > 0 and not _HIDDEN.search(name) and not chart.may_read(name))
+
+
+def _rate_values(path: str, chart: Chart) -> float:
+    """Return the share of a file's keys that a chart knows, or 1 if it has the name of a values file."""
     if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
-        return False
+        return 0
     keys = _read_keys(read_if_possible(path))
-    if keys is None:
-        return False
+    if keys is not None and (is_values_file(path) or "values" in os.path.basename(path)):
+        return 1
     known = {"global", *chart.values, *chart.list_missing(), *(dependency.name for dependency in chart.dependencies)}
-    is_named = is_values_file(path) or "values" in os.path.basename(path)
-    return is_named or len(keys & known) > least_share * len(keys)
+    return len(keys & known) / len(keys) if keys else 0
 
 
 @functools.lru_cache(1)

@@ -24,6 +24,7 @@ from lab.manifest.read import (
 from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.tools.fragments import EMBEDDED, RELEVANT
+from lab.tools.helm.charts import name_in_chart
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
@@ -76,6 +77,8 @@ class Scan:
         from lab.tools.reader.charts import list_values_files
 
         files = sorted(list_values_files(name, chart), key=Path)
+        beside = [file for file in files if name_in_chart(file, name).startswith("../")]
+        files = [file for file in files if file not in beside or self._finder.listing.has(file)]
         self.report.default_charts[name] = [file for file in files if not self._finder.exclusions.exclude(file)]
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
