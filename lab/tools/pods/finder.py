@@ -318,12 +318,12 @@ class PodFinder:
         for obj in self.scopes.objects:
             if obj.key in self._reached:
                 if obj["kind"] in unapplied:
-                    self.recorder.add_unapplied(obj, command)
+                    self.recorder.add_context(obj, Gap.ADMISSION, command)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
                 inclusions = self._kustomizations.find_inclusions(obj.file)
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
                 if self._has_pod_without_namespace or not has_namespace:
-                    self.recorder.add_unplaced(obj)
+                    self.recorder.add_context(obj, Gap.SCOPE)
 
 
 def _get_kind(item: Item) -> str | None:

@@ -1,4 +1,4 @@
-"""Load all workloads of an input at once, for `lab try` and experiments."""
+"""Load all workloads of an input at once, for `lab try`."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from lab.manifest.read import Item, Problem, format_argument
-from lab.manifest.workloads import ContextObject, Object, Title, get_mapping, get_namespace
+from lab.manifest.workloads import ContextObject, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
 from lab.tools.pods.scope import Scopes
 from lab.tools.reader.listing import is_manifest
@@ -111,27 +111,11 @@ class Recorder:
         arguments = [format_argument(path) for path in self._paths]
         return shlex.join(["lab", "try", *arguments, "--live"]) + self._render_flag
 
-    def add_unapplied(self, obj: ContextObject, command: str) -> None:
-        """Record an object that reaches a pod, and that only ``command`` applies."""
-        self._add_located(obj, Gap.ADMISSION, command + self._render_flag)
-
-    def add_unplaced(self, obj: ContextObject) -> None:
-        """Record an object of which it is unclear which pods it reaches."""
-        self._add_located(obj, Gap.SCOPE, self._live)
-
-    def _add_located(self, obj: ContextObject, gap: Gap, command: str) -> None:
-        subject = _read_subject(obj)
-        self._account.add(
-            Unjudged(
-                gap,
-                obj.file,
-                line=obj.line,
-                title=obj.title,
-                namespace=get_namespace(obj),
-                subject=subject,
-                command=command,
-            )
-        )
+    def add_context(self, obj: ContextObject, gap: Gap, command: str = "") -> None:
+        """Record an object that was not applied to pods. Without a ``command``, only the cluster has the answer."""
+        command = command + self._render_flag if command else self._live
+        entry = _describe_object(Item(value=obj, file=obj.file), gap, command)
+        self._account.add(replace(entry, line=obj.line, title=obj.title))
 
     def add_field(self, item: Item, line: int | None, message: str) -> None:
         """Record an unknown field."""
@@ -190,29 +174,13 @@ def _format_helm(chart: str, *flags: str) -> str:
 
 
 def _describe_object(item: Item, gap: Gap, command: str) -> Unjudged:
-    namespace = get_namespace(item.value)
-    subject = _read_subject(item.value)
-    return Unjudged(
-        gap,
-        item.file,
-        line=item.first_line,
-        title=_format_title(item),
-        namespace=namespace,
-        subject=subject,
-        command=command,
-    )
-
-
-def _read_subject(obj: Object) -> Title:
-    return Title(str(obj.get("kind") or ""), str(get_mapping(obj, "metadata").get("name") or ""))
-
-
-def _format_title(item: Item) -> str:
     obj = item.value
-    name = get_mapping(obj, "metadata").get("name")
-    title = " ".join(str(part) for part in (obj.get("kind"), name) if part)
-    for key in ("apiVersion", "kind"):
-        if "spec" in obj and key not in obj:
-            subject = title or "an object"
-            return f"{subject} has no `{key}`"
-    return title
+    subject = Title(str(obj.get("kind") or ""), str(get_mapping(obj, "metadata").get("name") or ""))
+    title = str(subject).strip()
+    missing = [key for key in ("apiVersion", "kind") if key not in obj]
+    if missing and "spec" in obj:
+        title = f"{title or 'an object'} has no `{missing[0]}`"
+    namespace = get_namespace(obj)
+    return Unjudged(
+        gap, item.file, line=item.first_line, title=title, namespace=namespace, subject=subject, command=command
+    )
