@@ -3,32 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from pathlib import Path
 
-from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace
-
-
-class FluxTargets:
-    """The namespaces into which Flux Kustomizations deploy directories."""
-
-    def __init__(self) -> None:
-        self._namespaces: dict[Path, set[str]] = {}
-
-    def add(self, obj: Object, file: str) -> None:
-        """Record a Kustomization of Flux. Its path is relative to the unknown root of the repository."""
-        spec = get_mapping(obj, "spec")
-        if get_group(obj) != "kustomize.toolkit.fluxcd.io" or not spec.get("targetNamespace") or not spec.get("path"):
-            return
-        for parent in Path(file).absolute().parents:
-            folder = parent / str(spec["path"]).lstrip("/")
-            self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
-
-    def find(self, file: str) -> set[str]:
-        """Return the namespaces of the nearest directory around a file that has any."""
-        for folder in Path(file).absolute().parents:
-            if folder in self._namespaces:
-                return self._namespaces[folder]
-        return set()
+from lab.manifest.workloads import Object, get_mapping, get_namespace
 
 
 def format_query(obj: Object, deployed_to: set[str]) -> str:

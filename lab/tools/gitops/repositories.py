@@ -45,6 +45,7 @@ class Repositories:
         self._roots = [Path(path).resolve() for path in paths if os.path.isdir(path)]
         self._urls: dict[tuple[str, str], list[tuple[str | None, str]]] = {}
         self._sources: list[tuple[GitSource, str]] = []
+        self._namespaces: dict[Path, set[str]] = {}
         self._list_deployed = functools.cache(_list_deployed)
 
     def add(self, obj: Object) -> None:
@@ -58,7 +59,15 @@ class Repositories:
         """Record and return the directories that an object deploys."""
         sources = list(_list_sources(obj))
         self._sources += [(source, file) for source in sources]
+        spec = get_mapping(obj, "spec")
+        if get_group(obj) == "kustomize.toolkit.fluxcd.io" and spec.get("targetNamespace") and spec.get("path"):
+            for folder in self._list_folders(GitSource(str(spec["path"])), file):
+                self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
         return sources
+
+    def find_namespaces(self, file: str) -> set[str]:
+        """Return the namespaces into which Flux deploys the nearest directory around a file."""
+        return next(filter(None, map(self._namespaces.get, Path(file).resolve().parents)), set())
 
     def find_customizer(self, file: str) -> str | None:
         """Return the file of a source that may deploy a file with further requests.

@@ -91,7 +91,7 @@ class PodFinder:
         for root in list(self._kustomizations.incomplete):
             self.recorder.add_kustomization(root)
         self._skip_sources()
-        self.recorder.update_releases()
+        self.recorder.update_releases(self._repositories.find_namespaces)
 
     def _account_for_file(self, opened: InputText | Unjudged | None) -> Iterator[InputText]:
         """Yield the text of a file, or record why it has none."""
@@ -245,9 +245,7 @@ class PodFinder:
                 for root in self._kustomizations.list_roots(folder):
                     self.recorder.add_kustomization(root)
             return []
-        if kind == "Kustomization":
-            self.recorder.flux.add(obj, item.file)
-        elif kind == "GitRepository":
+        if kind == "GitRepository":
             self._repositories.add(obj)
         elif kind is None and fragments.is_api_description(obj):
             return []

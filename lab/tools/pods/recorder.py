@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -32,7 +33,6 @@ class Recorder:
         account: InputAccount,
     ) -> None:
         self._account = account
-        self.flux = releases.FluxTargets()
         self._charts = reader.known_charts
         self._kustomizations = reader.kustomizations
         self._rendering = rendering
@@ -132,18 +132,20 @@ class Recorder:
     def add_release(self, item: Item) -> None:
         """Record a Helm release that a controller installs."""
         if self._scopes.is_selected(item.file, get_namespace(item.value)):
-            entry = self._describe_release(item)
+            entry = self._describe_release(item, set())
             self._releases[entry] = item
             self._account.add(entry)
 
-    def update_releases(self) -> None:
+    def update_releases(self, find_namespaces: Callable[[str], set[str]]) -> None:
         """Describe the releases again, because a Kustomization of Flux may come after those that it deploys."""
-        updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
+        updated = {
+            entry: self._describe_release(item, find_namespaces(item.file)) for entry, item in self._releases.items()
+        }
         self._account.entries = {updated.get(entry, entry): None for entry in self._account.entries}
 
-    def _describe_release(self, item: Item) -> Unjudged:
+    def _describe_release(self, item: Item, targets: set[str]) -> Unjudged:
         inclusions = self._kustomizations.find_inclusions(item.file)
-        deployed_to = self.flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
+        deployed_to = targets or {entry.namespace for entry in inclusions if entry.namespace}
         query = releases.format_query(item.value, deployed_to)
         command = self._pipe(query) if query else self._live
         return replace(_describe_object(item, Gap.RELEASE, command), for_all=self._live)
