@@ -6,7 +6,6 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
 from typing import Any
 
 from lab.core.texts import read_if_possible
@@ -15,7 +14,7 @@ from lab.tools.helm.chart import Chart
 
 Minors = tuple[int, ...]
 
-_DOCUMENT = re.compile(r"\n(?=---\n# Source: )")
+_DOCUMENT = re.compile(r"(?<=\n)(?=---\n# Source: )")
 _SOURCE = re.compile(r"---\n# Source: [^/\n]+/(.+)")
 _POD_KEYS = ("containers", "initContainers")
 _DECIDING_KEYS = ("kind", "namespace", "resources", "limits", "hard", "overhead", "runtimeClassName")
@@ -84,15 +83,10 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
 
 def split_by_template(output: str) -> Iterator[tuple[str, str]]:
     """Yield each document of helm's output, after the path of its template in the chart."""
-    for document in _split_output(output):
+    for document in _DOCUMENT.split(output):
         if document.strip():
             match = _SOURCE.match(document)
             yield match[1] if match else "", document
-
-
-def _split_output(output: str) -> list[str]:
-    starts = [match.end() for match in _DOCUMENT.finditer(output)]
-    return [output[start:end] for start, end in pairwise([0, *starts, len(output)])]
 
 
 def _summarize(text: str) -> str:

@@ -110,8 +110,8 @@ class RenderedInput:
 
     def find_chart_unit(self, path: str) -> RenderedUnit | None:
         """Return the rendered chart that a file or directory is a part of."""
-        for parent in _list_parents(path):
-            unit = self._by_chart_path.get(parent)
+        for parent in Path(os.path.abspath(path)).parents:
+            unit = self._by_chart_path.get(str(parent))
             if unit and self._known_charts.is_part(path, unit.root):
                 return unit
         return None
@@ -154,14 +154,6 @@ class RenderedInput:
             return False
         is_data = "templates" not in Path(os.path.relpath(path, chart.root)).parts
         return not ((is_named or is_data) and _is_plain_workload(path))
-
-
-def _list_parents(path: str) -> Iterator[str]:
-    """Yield the absolute directories above a path. This runs for every file, and `Path.parents` is slow."""
-    child = os.path.abspath(path)
-    while (parent := os.path.dirname(child)) != child:
-        yield parent
-        child = parent
 
 
 def _is_plain_workload(file: str) -> bool:
