@@ -10,7 +10,6 @@ from dataclasses import dataclass, field, replace
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import format_argument
 from lab.rules.cgroups import BEST_EFFORT
 from lab.tools.admission.versions import LAST_CHECKED, explain_unchecked, list_unchecked
 from lab.tools.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
@@ -137,21 +136,8 @@ class Report:
     live: bool = False
     cured: bool = False
     flags: tuple[str, ...] = ()
-    default_charts: dict[str, list[str]] = field(default_factory=dict)
-    """The charts that were rendered with their default values, and the other values files of each."""
-
-    @property
-    def unused_values(self) -> list[tuple[str, str]]:
-        """Those values files with the command that scans each, unless they are listed as not evaluated."""
-        listed = {entry.file for entry in self.account.unevaluated}
-        flags = [f"--namespace={self.namespace}"] if self.namespace else []
-        if self.minor is not None:
-            flags.append(f"--cluster-version=1.{self.minor}")
-        unused = []
-        for chart, files in self.default_charts.items():
-            command = ["lab", "scan", *flags, f"--helm={format_argument(chart)}"]
-            unused += [(file, shlex.join([*command, f"--values={file}"])) for file in files if file not in listed]
-        return unused
+    default_charts: int = 0
+    """The number of charts that were rendered with their default values."""
 
     @property
     def minors(self) -> list[int]:
@@ -235,7 +221,7 @@ class Report:
         place = count(self.objects, "object") if self.objects else count(self.files, "file")
         text = f"{evaluated} in {place}"
         if self.default_charts:
-            text += f", with only the default values of {count(len(self.default_charts), 'chart')}"
+            text += f", with only the default values of {count(self.default_charts, 'chart')}"
         if self.account.has_errors:
             return f"INCOMPLETE: nothing is affected in the readable input ({text}).", "possible"
         if self.later_hits:
@@ -256,7 +242,7 @@ class Report:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
             return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
-        return f"{good_news}: {text}.", "possible" if self.unused_values else "fine"
+        return f"{good_news}: {text}.", "possible" if self.account.select(Gap.VALUES_UNUSED) else "fine"
 
     def _describe_upgrade(self) -> str:
         later = self.later_hits
@@ -311,7 +297,9 @@ class Report:
                 {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.error)}
                 for problem in self.account.problems
             ],
-            "unused_values": [{"file": file, "command": command} for file, command in self.unused_values],
+            "unused_values": [
+                {"file": entry.file, "command": entry.command} for entry in self.account.select(Gap.VALUES_UNUSED)
+            ],
             "not_evaluated": list(map(describe_unevaluated, self.account.unevaluated)),
             **self.account.describe_omissions(),
         }

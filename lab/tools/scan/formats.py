@@ -49,7 +49,7 @@ def render_markdown(report: Report) -> str:
         ]
     for entry in report.account.unevaluated:
         rows.append(_render_unevaluated_row(entry))
-    if files := [printable(file) for file, _ in report.unused_values]:
+    if files := [printable(file) for file in report.account.list_files(Gap.VALUES_UNUSED)]:
         rows += ["", escape_literal(f"These values files were not used: {', '.join(files)}")]
     if omitted := format_omissions(report.account):
         rows += ["", omitted]

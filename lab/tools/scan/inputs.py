@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from lab.core.model import UsageError
@@ -24,7 +23,6 @@ from lab.manifest.read import (
 from lab.manifest.workloads import ContextObject, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.tools.fragments import EMBEDDED, RELEVANT
-from lab.tools.helm.charts import name_in_chart
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.origins import HELM
 from lab.tools.pods.recorder import describe_problem
@@ -41,7 +39,6 @@ from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
-    from lab.tools.helm.chart import Chart
     from lab.tools.helm.values_files import ValuesFile
 
 AFFECTED_MINORS = (34, 35, 36)
@@ -64,22 +61,10 @@ class Scan:
             self.add_text(source.text, source.file, source.named)
         self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds in the files. No rendering replaces a pipe."""
-        if rendering := self._finder.rendering:
-            for root, output in rendering.charts.items():
-                self._note_default_values(root, output.templates.chart)
-            if any(unit.outputs for unit in rendering.units):
-                files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
-                written = InputReader(files, known_charts=reader.known_charts)
-                plain = Scan(written, templates=templates, version=version)
-                self._plain = plain.finish(is_final=False).diagnoses
-
-    def _note_default_values(self, name: str, chart: Chart) -> None:
-        from lab.tools.reader.charts import list_values_files
-
-        files = sorted(list_values_files(name, chart), key=Path)
-        beside = [file for file in files if name_in_chart(file, name).startswith("../")]
-        files = [file for file in files if file not in beside or self._finder.listing.has(file)]
-        self.report.default_charts[name] = [file for file in files if not self._finder.exclusions.exclude(file)]
+        if self._finder.rendering and any(unit.outputs for unit in self._finder.rendering.units):
+            files = InputSelection(listing=reader.listing.drop_streams(), namespace=namespace)
+            plain = Scan(InputReader(files, known_charts=reader.known_charts), templates=templates, version=version)
+            self._plain = plain.finish(is_final=False).diagnoses
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
         """Scan a file's content. Its errors are harmless, unless it is ``named`` or may contain a pod."""
@@ -166,8 +151,6 @@ class Scan:
         named = NamedChart(chart, values, self._minors, self._selection)
         if named.refusal:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
-        if not values:
-            self._note_default_values(chart, named.output.templates.chart)
         file = f"{HELM}{chart}"
         self._rendered.named[file] = named
         self._finder.scopes.origins.add_named(file)

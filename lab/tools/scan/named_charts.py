@@ -33,7 +33,7 @@ class NamedChart:
 
     def __init__(self, name: str, values: Sequence[ValuesFile], minors: helm.Minors, selection: InputSelection) -> None:
         self.has_values = bool(values)
-        self._name = name
+        self.name = name
         local = Chart.open(name) if os.path.exists(name) else None
         if local and (failure := download_dependencies(local, selection.downloader)):
             raise UsageError(f"helm cannot render {name}: {failure.error}")
@@ -59,7 +59,7 @@ class NamedChart:
         is_partial = len(errors) < len(results)
         if is_partial and all("kubeVersion" in error for error in errors):
             return
-        message = f"helm cannot render {self._name}: {self.refusal}"
+        message = f"helm cannot render {self.name}: {self.refusal}"
         if all(result.fault is Fault.MISSING for result in results):
             message += f"; render it elsewhere (helm template CHART | lab scan -), or {INSTALLATIONS[CHART]}"
         elif len(minors) > 1 and (is_partial or "kubeVersion" in message):
@@ -68,7 +68,7 @@ class NamedChart:
 
     def list_unevaluated(self) -> list[Unjudged]:
         """Return the templates whose pods were not rendered."""
-        command = shlex.join(["lab", "scan", f"--helm={format_argument(self._name)}", "--values=VALUES.yaml"])
+        command = shlex.join(["lab", "scan", f"--helm={format_argument(self.name)}", "--values=VALUES.yaml"])
         return list(self.output.list_gaps(command))
 
     def prepare_trials(self, stack: ExitStack) -> OtherValues:

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from lab.manifest.read import format_argument
+from lab.tools.helm.charts import name_in_chart
 from lab.tools.pods.finder import PodFinder
 from lab.tools.scan.answer import Report
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
-from lab.tools.unjudged.gaps import Unjudged
+from lab.tools.unjudged.gaps import Gap, Unjudged
 
 if TYPE_CHECKING:
+    from lab.tools.helm.chart import Chart
     from lab.tools.scan.named_charts import NamedChart
     from lab.tools.scan.other_values import OtherValues
 
@@ -32,7 +37,27 @@ class RenderedFindings:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
         self._locate_named_findings()
         self._keep_plain_findings(plain)
-        self._try_other_values()
+        charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
+        charts |= {named.name: named.output for named in self.named.values() if not named.has_values}
+        self._report.default_charts = len(charts)
+        if charts:
+            self._try_other_values()
+        for name, output in charts.items():
+            self._add_unused_values(name, output.templates.chart)
+
+    def _add_unused_values(self, name: str, chart: Chart) -> None:
+        """Record the values files of a chart that are in it or in the input, unless they have an entry."""
+        from lab.tools.reader.charts import list_values_files
+
+        report = self._report
+        listed = {entry.file for entry in report.account.unevaluated}
+        flags = [f"--namespace={report.namespace}"] if report.namespace else []
+        flags += [f"--cluster-version=1.{minor}" for minor in report.minors]
+        for file in sorted(list_values_files(name, chart), key=Path):
+            is_outside = name_in_chart(file, name).startswith("../") and not self._finder.listing.has(file)
+            if not (is_outside or file in listed or self._finder.exclusions.exclude(file)):
+                command = shlex.join(["lab", "scan", *flags, f"--helm={format_argument(name)}", f"--values={file}"])
+                report.account.add(Unjudged(Gap.VALUES_UNUSED, file, "values file", command=command))
 
     def _locate_named_findings(self) -> None:
         if not self.named:
@@ -65,8 +90,6 @@ class RenderedFindings:
 
     def _try_other_values(self) -> None:
         """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
-        if not self.named and not (self._finder.rendering and self._finder.rendering.charts):
-            return
         from lab.tools.scan.other_values import try_all
 
         with ExitStack() as stack:

@@ -13,6 +13,7 @@ from lab.tools.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, ne
 from lab.tools.scan.answer import Culprit, Line, Report, format_subject
 from lab.tools.scan.diagnosis import RUNNER_CONFIG
 from lab.tools.scan.messages import format_overlays
+from lab.tools.unjudged.gaps import Gap
 from lab.tools.unjudged.unevaluated import SHOWN
 
 MAX_ROWS = 20
@@ -62,7 +63,7 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
 
 def render_unused_values(report: Report, width: int, *, details: bool, has_lists: bool) -> Iterator[Line]:
     """Yield the values files that no chart was rendered with, or only their number."""
-    unused = report.unused_values
+    unused = report.account.select(Gap.VALUES_UNUSED)
     if not unused:
         return
     if not has_lists:
@@ -72,12 +73,11 @@ def render_unused_values(report: Report, width: int, *, details: bool, has_lists
     yield "", "plain"
     yield from _wrap(f"These values files were not used ({len(unused)}):", width, style="possible")
     shown = unused if details else unused[:SHOWN]
-    for file, _ in shown:
-        yield f"  {printable(file)}", "plain"
+    for entry in shown:
+        yield f"  {printable(entry.file)}", "plain"
     if len(shown) < len(unused):
         yield f"  and {len(unused) - len(shown)} more (--details)", "plain"
-    _, command = unused[0]
-    yield f"  {'Use' if len(unused) == 1 else 'For the first'}: {printable(command)}", "plain"
+    yield f"  {'Use' if len(unused) == 1 else 'For the first'}: {printable(unused[0].command)}", "plain"
 
 
 def _render_causes(report: Report, listed: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:

@@ -31,24 +31,28 @@ class InputAccount:
         """Remove the entries that later input, or the question of a command, has settled."""
         self.entries = {entry: None for entry in self.entries if not is_settled(entry)}
 
+    def select(self, *gaps: Gap) -> list[Unjudged]:
+        """Return the entries with one of some gaps."""
+        return [entry for entry in self.entries if entry.gap in gaps]
+
     def list_files(self, gap: Gap) -> list[str]:
         """Return the distinct files with a gap."""
-        return list(dict.fromkeys(entry.file for entry in self.entries if entry.gap is gap))
+        return list(dict.fromkeys(entry.file for entry in self.select(gap)))
 
     @property
     def problems(self) -> list[Unjudged]:
         """What could not be read. Only an ``UNREADABLE`` part may hide a pod."""
-        return [entry for entry in self.entries if entry.gap in _ERRORS]
+        return self.select(*_ERRORS)
 
     @property
     def unevaluated(self) -> list[Unjudged]:
         """What may create or change a pod, but is no finished manifest. It fails `lab scan --strict`."""
-        return [entry for entry in self.entries if entry.gap not in (*_ERRORS, Gap.TEST)]
+        return [entry for entry in self.entries if entry.gap not in (*_ERRORS, Gap.TEST, Gap.VALUES_UNUSED)]
 
     @property
     def has_errors(self) -> bool:
         """Whether a part that may have a pod could not be read."""
-        return bool(self.list_files(Gap.UNREADABLE))
+        return bool(self.select(Gap.UNREADABLE))
 
     def describe_omissions(self) -> JSON:
         """Return the keys of a JSON document for what is left out on purpose."""
