@@ -191,6 +191,9 @@ lab try deploy --render --exclude vendor/
 """
 RELEASE_0_14_0 = """\
 lab check . --versions 1.36,1.37 --allow-unjudged --download
+lab try . --allow-unjudged --download
+lab scan . --download
+lab why . --download
 """
 DOCUMENTED = (
     RELEASE_0_1_0_A
