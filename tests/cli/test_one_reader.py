@@ -161,3 +161,8 @@ def test_a_link_to_a_chart_has_the_values_beside_that_chart(ask):
     write_shop({"shop/values-prod.yaml": "name: prod"})
     Path("linked").symlink_to("shop/app")
     assert {part["name"] for part in ask("check linked")[0]["objects"]} == {"Deployment web", "Deployment prod"}
+
+
+def test_a_file_that_a_template_names_is_data_even_with_the_keys_of_the_values(ask):
+    write_shop({"shop/app/config/app.yaml": "name: {{ .Values.name }}-a"}, '{{ $_ := .Files.Glob "config/*" }}')
+    assert ask("check shop")[0]["not_judged"] == []

@@ -179,6 +179,10 @@ class Chart:
         """Return whether a template may read a file of the chart through ``.Files``."""
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns)
 
+    def names_file(self, name: str) -> bool:
+        """Return whether a template passes at least the start of a file's path to ``.Files``."""
+        return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns if not pattern.startswith("*"))
+
     def list_read_files(self) -> list[str]:
         """Return the files that a template may read."""
         if not self._file_patterns:

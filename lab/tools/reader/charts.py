@@ -194,7 +194,9 @@ def list_values_files(folder: str, chart: Chart) -> list[str]:
 
 def _has_own_values(path: str, name: str, chart: Chart) -> bool:
     """Return whether a file in a chart has values. One known key suffices, unless it is hidden or may be data."""
-    share = 0 if name.startswith(_NO_VALUES_FOLDERS) else _rate_values(path, chart)
+    if name.startswith(_NO_VALUES_FOLDERS) or (chart.names_file(name) and not is_values_file(path)):
+        return False
+    share = _rate_values(path, chart)
     return share == 1 or (share > 0 and not _HIDDEN.search(name) and not chart.may_read(name))
 
 
