@@ -139,6 +139,7 @@ def assert_one_unjudged_part(report, cause="", code=1):
     assert cause in report.text
 
 
+@pytest.mark.exhaustive
 def test_without_a_lock_each_check_takes_the_newest_version_of_the_range(check, charts):
     write_umbrella(charts.url, "^1.0.0")
     assert_judged(check("--download"), "db-1.1.0")

@@ -248,6 +248,7 @@ def test_the_exit_code_is_the_verdict(check, name):
 
 
 @pytest.mark.parametrize("transcript", sorted(FOLDERS.glob("*.txt")), ids=lambda path: path.stem)
+@pytest.mark.matrix("one-folder")
 def test_the_whole_output_for_a_folder(check, transcript):
     """The first line of a transcript is the command, which runs in the folder of the same name."""
     command, _, expected = transcript.read_text().partition("\n")
@@ -259,6 +260,7 @@ def test_the_whole_output_for_a_folder(check, transcript):
     assert f"{output}exit code {code}\n" == expected
 
 
+@pytest.mark.exhaustive
 @settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
 @given(st.sampled_from(HARMED), st.lists(st.sampled_from(ADDITIONS), min_size=1, max_size=4), st.booleans())
 def test_more_input_never_hides_a_new_rejection(check, harmed, additions, allows_unjudged):

@@ -91,6 +91,7 @@ def chart_repository(tmp_path, monkeypatch):
 
 
 @pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not on PATH")
+@pytest.mark.exhaustive
 def test_a_scan_downloads_locked_and_unlocked_dependencies(chart_repository):
     urls = {"locked": chart_repository, "unlocked": chart_repository, "gone": f"{chart_repository}/gone"}
     for name, url in urls.items():
