@@ -297,6 +297,16 @@ def test_the_command_for_a_release_has_its_namespace(files, command):
     assert list_commands("scan .") == [command]
 
 
+@pytest.mark.parametrize(
+    ("kind", "has_namespace"), [("OCIRepository", True), ("Bucket", True), ("GitRepository", False)]
+)
+def test_only_the_path_in_a_git_repository_starts_at_the_root_of_the_clone(kind, has_namespace):
+    flux = FLUX.replace("path:", f"sourceRef: {{kind: {kind}, name: a}}, path:")
+    write({".git/config": "", "k8s/app/a.yaml": RELEASE % "wiki", "k8s/z.yaml": flux})
+
+    assert any("wiki -n docs" in command for command in list_commands("scan .")) == has_namespace
+
+
 def test_many_releases_get_one_line():
     write({f"{name}.yaml": RELEASE % name for name in "abcd"})
 

@@ -61,7 +61,7 @@ class Repositories:
         self._sources += [(source, file) for source in sources]
         spec = get_mapping(obj, "spec")
         if get_group(obj) == "kustomize.toolkit.fluxcd.io" and spec.get("targetNamespace") and spec.get("path"):
-            for folder in self._list_folders(GitSource(str(spec["path"])), file):
+            for folder in self._list_folders(GitSource(str(spec["path"]), reference=_read_reference(spec, obj)), file):
                 self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
         return sources
 
@@ -95,8 +95,9 @@ class Repositories:
         return False
 
     def _list_folders(self, source: GitSource, file: str) -> list[Path]:
-        """Return what a path may mean. Outside of a clone, any directory above the file may be the root."""
-        clone = _find_clone(file)
+        """Return what a path may mean. Without a clone of its source, any directory above the file may be the root."""
+        is_artifact = source.reference and source.reference[0] != "GitRepository"
+        clone = None if is_artifact else _find_clone(file)
         roots = [clone] if clone else [*Path(file).resolve().parents, *self._roots]
         return [_find_folder(source, root) for root in roots]
 
