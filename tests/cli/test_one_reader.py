@@ -11,6 +11,8 @@ from lab.cli.main import main
 from lab.core.model import NodeError
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.servers import Servers
+from lab.tools.helm.chart import Chart
+from lab.tools.reader.charts import list_values_files
 from lab.tools.tryout import run
 from tests.cli.test_render import needs_helm, needs_kubectl
 from tests.helpers.captures import ROOT
@@ -166,3 +168,52 @@ def test_a_link_to_a_chart_has_the_values_beside_that_chart(ask):
 def test_a_file_that_a_template_names_is_data_even_with_the_keys_of_the_values(ask):
     write_shop({"shop/app/config/app.yaml": "name: {{ .Values.name }}-a"}, '{{ $_ := .Files.Glob "config/*" }}')
     assert ask("check shop")[0]["not_judged"] == []
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "template"),
+    [
+        ("dev/app.yaml", "name: {{ .Values.name }}", '{{ $_ := .Files.Get (printf "%s/app.yaml" .Values.name) }}'),
+        ("files/values.yaml", "host: {{ .Values.name }}", '{{ $_ := .Files.Get "files/values.yaml" }}'),
+        ("app.yaml", "name: {{ .Values.name }}", '{{ $path := "app.yaml" }}{{ $_ := .Files.Get $path }}'),
+        ("files/app.yaml", "name: {{ .Values.name }}", "{{ $_ := .Files.Get .Values.config.file }}"),
+        ("files/app.yaml", "name: My Shop\nlog: info", "{{ $_ := .Files.Get .Values.config.file }}"),
+        (".gitlab/ci/build.yml", "build: {script: [make]}", ""),
+        (".github/workflows/update-values.yml", "jobs: {}", ""),
+    ],
+)
+def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, file, text, template):
+    monkeypatch.chdir(tmp_path)
+    write_shop({f"shop/app/{file}": text, "shop/app/values.yaml": "name: a\nconfig: {file: files/app.yaml}"}, template)
+    assert list_values_files("shop/app", Chart.open("shop/app")) == []
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "template"),
+    [
+        ("shop/app/env/prod.yaml", "name: a\nresources: {}\nstale: 1", '{{ .Files.Get (printf "%s/%s" "a" "b") }}'),
+        ("shop/app/env/prod.yaml", "name: '{{ .Release.Name }}'", '{{ .Files.Glob "env/*" }}'),
+        ("shop/app/env/prod.yaml", "name: a\n\tb: c", '{{ .Files.Glob "env/*" }}'),
+        ("shop/app/prod.yaml", "zone: a", "{{ $.Values.zone }}"),
+        ("shop/prod.yaml", "name: a\nzone: a", "{{ with .Values.zone }}{{ end }}"),
+    ],
+)
+def test_values_are_found_by_the_keys_that_the_chart_uses(tmp_path, monkeypatch, file, text, template):
+    monkeypatch.chdir(tmp_path)
+    write_shop({file: text}, template)
+    assert list_values_files("shop/app", Chart.open("shop/app")) == [file]
+
+
+def test_a_file_that_may_be_values_or_data_is_named(ask):
+    file = "shop/app/env/prod.yaml"
+    write_shop({file: "name: prod"}, '{{ .Files.Get (print "env/" .Values.name "/app.conf") }}')
+
+    assert [(part["file"], part["fails"]) for part in ask("check shop")[0]["not_judged"]] == [(file, False)]
+    assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == [file]
+
+
+def test_values_for_the_alias_of_a_missing_dependency_are_found(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    dependency = "{name: redis, alias: cache, repository: 'https://charts.test'}"
+    write_files(write_chart(rest=f"dependencies: [{dependency}]") | {"app/prod.yaml": "cache: {replicas: 3}"})
+    assert list_values_files("app", Chart.open("app")) == ["app/prod.yaml"]

@@ -180,8 +180,20 @@ class Chart:
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns)
 
     def names_file(self, name: str) -> bool:
-        """Return whether a template passes at least the start of a file's path to ``.Files``."""
-        return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns if not pattern.startswith("*"))
+        """Return whether ``.Files`` gets the name or the folder of a file, or may get its path from a string."""
+        readers = [text for text in self.templates.values() if ".Files" in text]
+        string = re.compile(rf"""^[^#\n]*(?:["']|[:-] ){re.escape(name)}\b""", re.MULTILINE)
+        if readers and any(map(string.search, [*readers, self.read("values.yaml") or ""])):
+            return True
+        patterns = [pattern for pattern in self._file_patterns if os.path.splitext(pattern)[0].strip("*/")]
+        return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
+
+    @cached_property
+    def known_keys(self) -> set[str]:
+        """The top-level keys of values that have a default, that a template uses, or that go to a subchart."""
+        used = [key for text in self.templates.values() for key in re.findall(r"\.Values\.(\w+)", text)]
+        declared = [str(entry.get("alias") or entry.get("name")) for entry in self.declared]
+        return {"global", *self.values, *used, *declared, *(entry.name for entry in self.dependencies)}
 
     def list_read_files(self) -> list[str]:
         """Return the files that a template may read."""

@@ -163,17 +163,25 @@ def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundChar
         name = format_file_name(path)
         if listing.exclusions.exclude(path):
             continue
-        if _HIDDEN.search(name_in_chart(path, folder)) and not listing.has(path):
-            found.gaps.append(Unjudged(Gap.NOT_ENTERED, name, "values file"))
-            continue
-        text = read_if_possible(path)
-        if text.startswith(VAULT) or "sops" in parse_mapping(text):
+        own_name = name_in_chart(path, folder)
+        if gap := _find_gap(path, own_name, chart, listing):
             found.files.add(identify_file(path))
-            found.gaps.append(Unjudged(Gap.ENCRYPTED, name, "values file"))
+            found.gaps.append(Unjudged(gap, name, "values file"))
             continue
-        role = Role.BASE if name_in_chart(path, folder).startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
+        role = Role.BASE if own_name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
         variants.append(Variant(files=(ValuesFile(name, path),), role=role))
     yield from sorted(variants, key=lambda variant: variant.role is Role.BASE)
+
+
+def _find_gap(path: str, name: str, chart: Chart, listing: Listing) -> Gap | None:
+    """Return why a chart is not rendered with a file that may have its values."""
+    if _HIDDEN.search(name) and not listing.has(path):
+        return Gap.NOT_ENTERED
+    text = read_if_possible(path)
+    if text.startswith(VAULT) or "sops" in parse_mapping(text):
+        return Gap.ENCRYPTED
+    may_be_data = not name.startswith("../") and chart.names_file(name) and not is_values_file(path)
+    return Gap.VALUES_UNUSED if may_be_data else None
 
 
 def list_values_files(folder: str, chart: Chart) -> list[str]:
@@ -193,11 +201,16 @@ def list_values_files(folder: str, chart: Chart) -> list[str]:
 
 
 def _has_own_values(path: str, name: str, chart: Chart) -> bool:
-    """Return whether a file in a chart has values. One known key suffices, unless it is hidden or may be data."""
-    if name.startswith(_NO_VALUES_FOLDERS) or (chart.names_file(name) and not is_values_file(path)):
+    """Return whether a file in a chart may have values. One known key suffices, unless it is hidden or may be data."""
+    if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
         return False
-    share = _rate_values(path, chart)
-    return share == 1 or (share > 0 and not _HIDDEN.search(name) and not chart.may_read(name))
+    text = read_if_possible(path)
+    if _HIDDEN.search(name):
+        return share == 1 and not chart.known_keys.isdisjoint(_read_keys(text) or ())
+    if chart.names_file(name):
+        is_template = "{{" in text and not parse_mapping(text)
+        return share > _MOST_KEYS and not is_template
+    return share > _MOST_KEYS or not chart.may_read(name)
 
 
 def _rate_values(path: str, chart: Chart) -> float:
@@ -207,8 +220,7 @@ def _rate_values(path: str, chart: Chart) -> float:
     keys = _read_keys(read_if_possible(path))
     if keys is not None and (is_values_file(path) or "values" in os.path.basename(path)):
         return 1
-    known = {"global", *chart.values, *chart.list_missing(), *(dependency.name for dependency in chart.dependencies)}
-    return len(keys & known) / len(keys) if keys else 0
+    return len(keys & chart.known_keys) / len(keys) if keys else 0
 
 
 @functools.lru_cache(1)
