@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import signal
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -64,6 +65,13 @@ def interrupt_on_signal() -> Iterator[None]:
         _grace.end_s = math.inf
         for number, handler in previous.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def scratch_directory(prefix: str) -> Iterator[str]:
+    """Yield a private temporary directory, which is removed after a signal too."""
+    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix=prefix) as folder:
+        yield folder
 
 
 def wait_for_result(future: Future[T]) -> T:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import tempfile
 from collections.abc import Collection, Hashable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from lab.core.files import write_atomically
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.tools.external import programs
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.charts import CHART_FILE
@@ -29,7 +28,7 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
     if not emptied and not any(part.is_linked or part.downloads for part, _ in chart.walk()):
         yield None
         return
-    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+    with scratch_directory("lab-chart-") as folder:
         copy = os.path.join(folder, "chart")
         try:
             _copy(chart, copy, emptied)
@@ -69,7 +68,7 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
 
 def _pack(chart: Chart) -> bytes:
     """Return the archive of a chart. As the only dependency of an empty chart, it needs no download."""
-    with tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+    with scratch_directory("lab-chart-") as folder:
         _copy(chart, os.path.join(folder, "source"), ())
         dependency = {"name": chart.name, "version": ">=0.0.0-0", "repository": "file://../source"}
         parent = Path(folder, "parent")

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shutil
-import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -14,7 +13,7 @@ from pathlib import Path
 
 from lab.core.files import write_atomically
 from lab.core.model import sha256_text
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.core.texts import read_if_possible
 from lab.manifest.workloads import Object, list_mappings
 from lab.tools.external import programs, redaction
@@ -73,7 +72,7 @@ class ChartDownloader:
     ) -> list[bytes]:
         if addresses in self._timeouts:
             raise _explain(self._timeouts[addresses], addresses)
-        with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as scratch:
+        with scratch_directory("lab-chart-") as scratch:
             root = f"{scratch}/mirror"
             for name, text in files.items():
                 write_atomically(Path(root + os.path.normpath(os.path.join(folder, name))), text)

@@ -11,13 +11,12 @@ from __future__ import annotations
 import functools
 import os
 import re
-import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.tools.external import programs
 from lab.tools.external.programs import Access, ToolFailure, ToolResult
 from lab.tools.helm import copies
@@ -46,10 +45,10 @@ def run_templates(
     calls: Sequence[TemplateCall], *, access: Access = Access.NOTHING, may_blame_helm: bool = True
 ) -> list[ToolResult]:
     """Return what helm prints for each call."""
-    with interrupt_on_signal(), ExitStack() as stack:
+    with ExitStack() as stack:
         locate = functools.cache(functools.partial(_locate, stack))
         try:
-            root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-charts-")))
+            root = Path(stack.enter_context(scratch_directory("lab-charts-")))
             jobs = {root / str(number): call for number, call in enumerate(calls)}
             commands = [
                 _format_command(call, locate(call.chart, call.emptied), output) for output, call in jobs.items()

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.model import UsageError
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.core.texts import read_text
 
 
@@ -29,8 +28,7 @@ def open_values(arguments: Sequence[str]) -> Iterator[list[ValuesFile]]:
     copies = {}
     with ExitStack() as stack:
         if streams:
-            stack.enter_context(interrupt_on_signal())
-            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-values-"))
+            folder = stack.enter_context(scratch_directory("lab-values-"))
             for number, name in enumerate(streams):
                 copies[name] = os.path.join(folder, f"{number}.yaml")
                 Path(copies[name]).write_text(_read_stream(name), encoding="utf-8")

@@ -13,7 +13,6 @@ import functools
 import json
 import os
 import re
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,7 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.core.texts import format_file_name
 from lab.tools.external import programs
 from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
@@ -90,7 +89,7 @@ class Kustomize:
         """Return each kustomization with its output."""
         jobs = [_Job(build.folder, build.references) for build in planned]
         try:
-            with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-render-") as scratch:
+            with scratch_directory("lab-render-") as scratch:
                 for number, job in enumerate(jobs):
                     self._prepare(job, Path(scratch, str(number)).resolve())
                 self._run([job for job in jobs if not job.mirror], Access.NOTHING)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from lab.core.signals import scratch_directory
 from lab.tools.external.programs import ToolResult
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import CHART_FILE
@@ -101,7 +101,7 @@ def _classify(result: ToolResult, job: RenderingJob, call: TemplateCall) -> Gap 
     if not result.fault and job.chart.chart.list_missing():
         return Gap.REMOTE_DEPENDENCY
     if call.values and not result.fault:
-        with tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+        with scratch_directory("lab-chart-") as folder:
             Path(folder, CHART_FILE).write_text(_EMPTY_CHART, encoding="utf-8")
             [result] = run_templates([TemplateCall(chart=folder, values=call.values)])
     if result.fault:

@@ -12,14 +12,13 @@ from __future__ import annotations
 
 import os
 import re
-import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.core.texts import format_file_name
 from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import format_path, identify_file, read
@@ -74,7 +73,7 @@ def _build_marked(
     """Return the lines of each block in each build. A copy that cannot be built has none."""
     names = {os.path.realpath(entry.file): entry.file for entry in written}
     markers: dict[str, SourceLine] = {}
-    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
+    with scratch_directory("lab-render-") as folder:
         for file in _list_files(roots):
             name = names.get(file) or format_file_name(file if os.path.isabs(roots[0]) else os.path.relpath(file))
             copy = mirror.locate(file, Path(folder))

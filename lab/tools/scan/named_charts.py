@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import os
 import shlex
-import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
 from lab.core.model import UsageError
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import scratch_directory
 from lab.manifest.read import format_argument
 from lab.tools.external.programs import Access, Fault, ToolResult, run_all
 from lab.tools.helm import versions as helm
@@ -74,8 +73,7 @@ class NamedChart:
     def prepare_trials(self, stack: ExitStack) -> OtherValues:
         """Return its trials. They may use a temporary copy, which lasts as long as ``stack``."""
         if self._archive:
-            stack.enter_context(interrupt_on_signal())
-            path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-chart-")), "chart.tgz")
+            path = Path(stack.enter_context(scratch_directory("lab-chart-")), "chart.tgz")
             path.write_bytes(self._archive)
             self.output.call = replace(self.output.call, chart=str(path))
         return OtherValues(self.output)
@@ -83,7 +81,7 @@ class NamedChart:
 
 def _pull(chart: str) -> bytes:
     """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
-    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+    with scratch_directory("lab-chart-") as folder:
         [result] = run_all([["helm", "pull", f"--destination={folder}", "--", chart]], access=Access.EVERYTHING)
         archives = list(Path(folder).iterdir())
         return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""
