@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 from typing import TYPE_CHECKING
 
-from lab.tools.helm.charts import DEFAULT_FILES, find_chart, is_part, name_in_chart
+from lab.tools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
 
 if TYPE_CHECKING:
     from lab.tools.helm.coverage import ChartTemplates
+
+_PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 
 
 class Charts:
@@ -31,12 +34,14 @@ class Charts:
         return self._templates[path]
 
     def is_part(self, file: str, chart: str) -> bool:
-        """Return whether a file is a usual part of a chart, or a template that the chart renders with ``tpl``."""
-        if is_part(file, chart):
-            return True
+        """Return whether a file is a template, also for ``tpl``, or a subchart, the defaults or the documentation."""
         name = name_in_chart(file, chart)
+        if name.startswith("../"):
+            return False
+        if name in DEFAULT_FILES or _PART.search(name):
+            return True
         files = self.open(chart).chart
-        return not name.startswith("../") and files.may_read(name) and "{{" in (files.read(name) or "")
+        return files.may_read(name) and "{{" in (files.read(name) or "")
 
     def _is_template(self, file: str) -> bool:
         """Return whether a chart may render a file."""

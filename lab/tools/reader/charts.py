@@ -15,7 +15,7 @@ from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
 from lab.tools.external.programs import ToolFailure, ToolResult
 from lab.tools.fragments import is_chart_test
 from lab.tools.helm.chart import Chart, parse_mapping
-from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, is_values_file, name_in_chart
+from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
 from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
@@ -150,7 +150,7 @@ def _is_rendered(listed: ListedFile, folder: str, known: Charts, *, is_exhaustiv
         return False
     if listed.named and is_exhaustive:
         text = read_if_possible(listed.path)
-        return (is_values_file(listed.path) and not has_object(text)) or (
+        return (_has_values_name(listed.path) and not has_object(text)) or (
             "{{" in text and known.is_part(listed.path, folder)
         )
     return known.open(folder).chart.may_read(name)
@@ -180,7 +180,7 @@ def _find_gap(path: str, name: str, chart: Chart, listing: Listing) -> Gap | Non
     text = read_if_possible(path)
     if text.startswith(VAULT) or "sops" in parse_mapping(text):
         return Gap.ENCRYPTED
-    may_be_data = not name.startswith("../") and chart.names_file(name) and not is_values_file(path)
+    may_be_data = not name.startswith("../") and chart.names_file(name) and not _has_values_name(path)
     return Gap.VALUES_UNUSED if may_be_data else None
 
 
@@ -213,12 +213,20 @@ def _has_own_values(path: str, name: str, chart: Chart) -> bool:
     return share > _MOST_KEYS or not chart.may_read(name)
 
 
+def _has_values_name(file: str) -> bool:
+    """Return whether a file has a usual name for values. chart-testing reads the YAML files in ``ci``."""
+    path = Path(file)
+    if "values" in path.name:
+        return file.endswith(MANIFEST_SUFFIXES)
+    return path.suffix in (".yaml", ".yml") and path.parent.name in ("ci", "values")
+
+
 def _rate_values(path: str, chart: Chart) -> float:
     """Return the share of a file's keys that a chart knows, or 1 if it has the name of a values file."""
     if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
         return 0
     keys = _read_keys(read_if_possible(path))
-    if keys is not None and (is_values_file(path) or "values" in os.path.basename(path)):
+    if keys is not None and _has_values_name(path):
         return 1
     return len(keys & chart.known_keys) / len(keys) if keys else 0
 
