@@ -61,7 +61,8 @@ class Repositories:
         self._sources += [(source, file) for source in sources]
         spec = get_mapping(obj, "spec")
         if get_group(obj) == "kustomize.toolkit.fluxcd.io" and spec.get("targetNamespace") and spec.get("path"):
-            for folder in self._list_folders(GitSource(str(spec["path"]), reference=_read_reference(spec, obj)), file):
+            is_git = get_mapping(spec, "sourceRef").get("kind") == "GitRepository"
+            for folder in self._list_folders(GitSource(str(spec["path"])), file, is_git=is_git):
                 self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
         return sources
 
@@ -94,10 +95,9 @@ class Repositories:
                 return True
         return False
 
-    def _list_folders(self, source: GitSource, file: str) -> list[Path]:
+    def _list_folders(self, source: GitSource, file: str, *, is_git: bool = True) -> list[Path]:
         """Return what a path may mean. Without a clone of its source, any directory above the file may be the root."""
-        is_artifact = source.reference and source.reference[0] != "GitRepository"
-        clone = None if is_artifact else _find_clone(file)
+        clone = _find_clone(file) if is_git else None
         roots = [clone] if clone else [*Path(file).resolve().parents, *self._roots]
         return [_find_folder(source, root) for root in roots]
 
