@@ -24,6 +24,7 @@ EARLIER = {
     "0.12.0": "7fe1bca8",
     "0.13.0": "842d3e71",
     "0.14.0": "f52ea037",
+    "0.14.1": "29dace80",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
