@@ -178,6 +178,8 @@ def test_a_file_that_a_template_names_is_data_even_with_the_keys_of_the_values(a
         ("app.yaml", "name: {{ .Values.name }}", '{{ $path := "app.yaml" }}{{ $_ := .Files.Get $path }}'),
         ("files/app.yaml", "name: {{ .Values.name }}", "{{ $_ := .Files.Get .Values.config.file }}"),
         ("files/app.yaml", "name: My Shop\nlog: info", "{{ $_ := .Files.Get .Values.config.file }}"),
+        ("compose.yaml", "services: {}\nvolumes: {}", "{{ .Values.volumes }}"),
+        ("files/allowed-values.json", '["a"]', '{{ .Files.Get "files/allowed-values.json" }}'),
         (".gitlab/ci/build.yml", "build: {script: [make]}", ""),
         (".github/workflows/update-values.yml", "jobs: {}", ""),
     ],
@@ -194,6 +196,7 @@ def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, fi
         ("shop/app/env/prod.yaml", "name: a\nresources: {}\nstale: 1", '{{ .Files.Get (printf "%s/%s" "a" "b") }}'),
         ("shop/app/env/prod.yaml", "name: '{{ .Release.Name }}'", '{{ .Files.Glob "env/*" }}'),
         ("shop/app/env/prod.yaml", "name: a\n\tb: c", '{{ .Files.Glob "env/*" }}'),
+        ("shop/app/.env/values.yaml", "$ANSIBLE_VAULT;1.1;AES256\n00", ""),
         ("shop/app/prod.yaml", "zone: a", "{{ $.Values.zone }}"),
         ("shop/prod.yaml", "name: a\nzone: a", "{{ with .Values.zone }}{{ end }}"),
     ],
@@ -217,3 +220,17 @@ def test_values_for_the_alias_of_a_missing_dependency_are_found(tmp_path, monkey
     dependency = "{name: redis, alias: cache, repository: 'https://charts.test'}"
     write_files(write_chart(rest=f"dependencies: [{dependency}]") | {"app/prod.yaml": "cache: {replicas: 3}"})
     assert list_values_files("app", Chart.open("app")) == ["app/prod.yaml"]
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        '{{ .Files.Get (printf "config/%s" "prod-eu.yaml.tpl") }} {{ .Files.Get $path }}',
+        '{{ $name := "prod-eu.yaml" }} {{ .Files.Get (printf "config/%s" $name) }}',
+        '{{ .Files.Get (printf "%s-%s.yaml" .Values.name .Values.zone) }}',
+    ],
+)
+def test_a_similar_string_does_not_make_values_data(tmp_path, monkeypatch, template):
+    monkeypatch.chdir(tmp_path)
+    write_shop({}, template)
+    assert not Chart.open("shop/app").names_file("prod-eu.yaml")

@@ -71,7 +71,7 @@ WORDS = {
     Gap.VALUES_FAILED: Words(
         "it does not render with these values alone", remedy="pass all values files to `lab check` with -f."
     ),
-    Gap.VALUES_UNUSED: Words("no chart was rendered with it", remedy="name the chart: lab check CHART -f FILE"),
+    Gap.VALUES_UNUSED: Words("no chart was rendered with it", remedy="if it has values: lab check CHART -f FILE"),
     Gap.RELEASE: Words("the lab does not render a controller's release"),
     Gap.GIT_SOURCE: Words("Argo CD or Flux deploys it from elsewhere, or with its own settings"),
     Gap.NO_OBJECT: Words("it is no manifest that kubectl could read", ("is a fragment", "are fragments")),

@@ -180,20 +180,18 @@ class Chart:
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns)
 
     def names_file(self, name: str) -> bool:
-        """Return whether ``.Files`` gets the name or the folder of a file, or may get its path from a string."""
-        readers = [text for text in self.templates.values() if ".Files" in text]
-        string = re.compile(rf"""^[^#\n]*(?:["']|[:-] ){re.escape(name)}\b""", re.MULTILINE)
+        """Return whether ``.Files`` gets the name or the folder of a file, or a variable that may have its path."""
+        readers = [text for text in self.templates.values() if re.search(r"\.Files\.\w+ +[$.]", text)]
+        string = re.compile(rf"""^[^#\n]*(?:["']|[:-] ){re.escape(name)}(?![\w.])""", re.MULTILINE)
         if readers and any(map(string.search, [*readers, self.read("values.yaml") or ""])):
             return True
-        patterns = [pattern for pattern in self._file_patterns if os.path.splitext(pattern)[0].strip("*/")]
+        patterns = [pattern for pattern in self._file_patterns if os.path.splitext(pattern)[0].strip("*/-_.")]
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns)
 
     @cached_property
-    def known_keys(self) -> set[str]:
-        """The top-level keys of values that have a default, that a template uses, or that go to a subchart."""
-        used = [key for text in self.templates.values() for key in re.findall(r"\.Values\.(\w+)", text)]
-        declared = [str(entry.get("alias") or entry.get("name")) for entry in self.declared]
-        return {"global", *self.values, *used, *declared, *(entry.name for entry in self.dependencies)}
+    def used_keys(self) -> set[str]:
+        """The top-level keys of the values that its templates mention."""
+        return {key for text in self.templates.values() for key in re.findall(r"\.Values\.(\w+)", text)}
 
     def list_read_files(self) -> list[str]:
         """Return the files that a template may read."""

@@ -205,20 +205,19 @@ def _has_own_values(path: str, name: str, chart: Chart) -> bool:
     if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
         return False
     text = read_if_possible(path)
+    has_known_key = text.startswith(VAULT) or _rate_keys(_read_keys(text), chart) > 0
     if _HIDDEN.search(name):
-        return share == 1 and not chart.known_keys.isdisjoint(_read_keys(text) or ())
+        return share == 1 and has_known_key
     if chart.names_file(name):
         is_template = "{{" in text and not parse_mapping(text)
-        return share > _MOST_KEYS and not is_template
+        return share > _MOST_KEYS and has_known_key and not is_template
     return share > _MOST_KEYS or not chart.may_read(name)
 
 
 def _has_values_name(file: str) -> bool:
-    """Return whether a file has a usual name for values. chart-testing reads the YAML files in ``ci``."""
+    """Return whether a file is YAML with a usual name for values. chart-testing reads those in ``ci``."""
     path = Path(file)
-    if "values" in path.name:
-        return file.endswith(MANIFEST_SUFFIXES)
-    return path.suffix in (".yaml", ".yml") and path.parent.name in ("ci", "values")
+    return path.suffix in (".yaml", ".yml") and ("values" in path.name or path.parent.name in ("ci", "values"))
 
 
 def _rate_values(path: str, chart: Chart) -> float:
@@ -226,9 +225,18 @@ def _rate_values(path: str, chart: Chart) -> float:
     if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
         return 0
     keys = _read_keys(read_if_possible(path))
-    if keys is not None and _has_values_name(path):
-        return 1
-    return len(keys & chart.known_keys) / len(keys) if keys else 0
+    has_name = _has_values_name(path) or "values" in os.path.basename(path)
+    return 1 if has_name and keys is not None else _rate_keys(keys, chart)
+
+
+def _rate_keys(keys: frozenset[str] | None, chart: Chart) -> float:
+    """Return the share of keys that a chart knows. Those without a default, as ``name``, count only in a majority."""
+    if not keys:
+        return 0
+    declared = [entry.get("alias") or entry.get("name") for entry in chart.declared]
+    known = {"global", *chart.values, *map(str, declared), *(entry.name for entry in chart.dependencies)}
+    share = len(keys & (known | chart.used_keys)) / len(keys)
+    return share if keys & known or share > _MOST_KEYS else 0
 
 
 @functools.lru_cache(1)
