@@ -26,6 +26,8 @@ CHECK_IMPORTS = READER_IMPORTS | {
     "_cffi_backend", "bcrypt", "certifi", "charset_normalizer", "cryptography", "filelock", "idna", "jinja2",
     "markdown_it", "markupsafe", "mdurl", "msgspec", "packaging", "platformdirs", "requests", "simpleeval", "trustme",
     "truststore", "typing_extensions", "urllib3",
+    # markdown_it imports it if it is installed, as it is after `make mutate`.
+    "linkify_it",
 }  # fmt: skip
 
 
