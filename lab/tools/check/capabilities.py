@@ -20,6 +20,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.tools.check.definitions import Definition
 from lab.tools.check.discovery import Discovery, locate_version
+from lab.tools.external.programs import write_kubeconfig
 
 _NOT_FOUND: JSON = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404}
 """The answer to a ``lookup``, which then finds nothing, as in a first installation."""
@@ -35,10 +36,7 @@ def serve(discovery: Discovery, definitions: Iterable[Definition]) -> Iterator[P
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
         try:
             with tempfile.TemporaryDirectory(prefix="lab-capabilities-") as folder:
-                kubeconfig = Path(folder, "kubeconfig")
-                kubeconfig.touch(0o600)
-                kubeconfig.write_text(json.dumps(_build_kubeconfig(server.server_port)))
-                yield kubeconfig
+                yield write_kubeconfig(folder, f"http://127.0.0.1:{server.server_port}")
         finally:
             server.shutdown()
 
@@ -86,13 +84,3 @@ def _build_handler(documents: Mapping[str, JSON]) -> type[BaseHTTPRequestHandler
             pass
 
     return Handler
-
-
-def _build_kubeconfig(port: int) -> JSON:
-    return {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": "lab",
-        "contexts": [{"name": "lab", "context": {"cluster": "lab"}}],
-        "clusters": [{"name": "lab", "cluster": {"server": f"http://127.0.0.1:{port}"}}],
-    }

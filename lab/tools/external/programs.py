@@ -32,13 +32,14 @@ _BROKEN = (*_SHORTAGES, "runtime: out of memory", "signal: killed")
 """Both tools exit with 1 for every error, so only these words of the system tell a fault of the machine."""
 _SIGNAL_BASE = 128
 """A script exits with this plus the signal that has killed its program."""
-_NO_CLUSTER = """\
+_KUBECONFIG = """\
 apiVersion: v1
 kind: Config
-current-context: none
-contexts: [{name: none, context: {cluster: none}}]
-clusters: [{name: none, cluster: {server: "none://none"}}]
+current-context: lab
+contexts: [{name: lab, context: {cluster: lab}}]
+clusters: [{name: lab, cluster: {server: "%s"}}]
 """
+_NO_CLUSTER = "none://none"
 """The kubectl of the Google Cloud CLI asks the cluster for its version, and an empty kubeconfig means localhost."""
 _ERROR = re.compile(r"^error: ", re.IGNORECASE | re.MULTILINE)
 _LOGGED_ERROR = re.compile(r'"command failed" err=(?:<(.+)>|"(.+)")', re.DOTALL)
@@ -138,12 +139,9 @@ def _isolate(access: Access) -> Iterator[dict[str, str]]:
         # Kustomize versions differ in what they take for a Git repository.
         inherited["GIT_ALLOW_PROTOCOL"] = "none"
     with tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
-        kubeconfig = Path(folder, "kubeconfig")
-        kubeconfig.touch(0o600)
-        kubeconfig.write_text(_NO_CLUSTER, encoding="utf-8")
         yield {
             **inherited,
-            "KUBECONFIG": str(kubeconfig),
+            "KUBECONFIG": str(write_kubeconfig(folder, _NO_CLUSTER)),
             "HELM_PLUGINS": os.path.join(folder, "no-plugins"),
             # A kuberc file can add flags such as --enable-helm.
             "KUBERC": "off",
@@ -151,6 +149,14 @@ def _isolate(access: Access) -> Iterator[dict[str, str]]:
             # A Kustomize that is stopped leaves its clones behind.
             "TMPDIR": folder,
         }
+
+
+def write_kubeconfig(folder: str, server: str) -> Path:
+    """Return a new kubeconfig without credentials. Helm warns about one that others can read."""
+    kubeconfig = Path(folder, "kubeconfig")
+    kubeconfig.touch(0o600)
+    kubeconfig.write_text(_KUBECONFIG % server, encoding="utf-8")
+    return kubeconfig
 
 
 class _Runner:
