@@ -6,6 +6,7 @@ import functools
 import itertools
 import os
 import re
+import shlex
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
@@ -217,6 +218,11 @@ def format_path(path: KeyPath) -> str:
 def format_argument(path: str) -> str:
     """Return a path in a form that no command takes for a flag."""
     return f"./{path}" if path.startswith("-") and path != "-" else path
+
+
+def quote_argument(path: str) -> str:
+    """Return a path as one word for a shell."""
+    return shlex.quote(format_argument(path))
 
 
 def find_files(

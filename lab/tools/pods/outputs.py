@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -11,7 +10,7 @@ from itertools import chain
 from pathlib import Path
 
 from lab.core.texts import read_if_possible
-from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
+from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm import charts
 from lab.tools.helm import versions as helm
@@ -43,11 +42,6 @@ class RenderedUnit:
     """The rendered objects, by the file that they are attributed to."""
     namespaces: set[str] = field(default_factory=set)
     """The namespaces in the output of a kustomization."""
-
-    @property
-    def argument(self) -> str:
-        """The directory, for a command line."""
-        return shlex.quote(format_argument(self.root))
 
 
 class RenderedInput:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from lab.manifest.read import Item, Problem, format_argument
+from lab.manifest.read import Item, Problem, format_argument, quote_argument
 from lab.manifest.workloads import ContextObject, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
 from lab.tools.pods.scope import Scopes
@@ -45,7 +45,7 @@ class Recorder:
 
     def add_folder(self, folder: Unjudged) -> None:
         """Record a directory that is read only if an argument names it."""
-        self._account.add(replace(folder, command=f"{self._lab} {_quote(folder.file)}{self._render_flag}"))
+        self._account.add(replace(folder, command=f"{self._lab} {quote_argument(folder.file)}{self._render_flag}"))
 
     def add_file(self, file: str, gap: Gap) -> None:
         """Record a file, or the chart that it is a part of."""
@@ -64,9 +64,9 @@ class Recorder:
 
     def _format_file_command(self, file: str, gap: Gap) -> str:
         if gap is Gap.NOT_ENTERED:
-            return f"{self._lab} {_quote(file)}"
+            return f"{self._lab} {quote_argument(file)}"
         if gap is Gap.TEMPLATE and file.endswith(".jsonnet"):
-            return self._pipe(f"jsonnet {_quote(file)}")
+            return self._pipe(f"jsonnet {quote_argument(file)}")
         if gap is Gap.TEMPLATE and self._rendering and (chart := self._rendering.other_values.get(file)):
             return self.format_rendering(chart, f"--values={file}")
         return self._live
@@ -124,7 +124,7 @@ class Recorder:
             build = _format_helm(unit.root) if unit.is_chart else self._kustomizations.format_build(unit.root)
             command = f"{build} | {dry_run} -"
         else:
-            source = _quote(item.file) if os.path.isfile(item.file) else "-"
+            source = quote_argument(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
         entry = _describe_object(item, Gap.FIELD, command)
         self._account.add(replace(entry, line=line, title=f"{entry.title}: {message}"))
@@ -165,10 +165,6 @@ def describe_problem(problem: Problem) -> Unjudged:
     """Return the entry for an error of a parser."""
     noun = TEMPLATE if problem.is_template else "file"
     return Unjudged(Gap.UNREADABLE, problem.file, noun, problem.text, line=problem.line)
-
-
-def _quote(path: str) -> str:
-    return shlex.quote(format_argument(path))
 
 
 def _format_helm(chart: str, *flags: str) -> str:

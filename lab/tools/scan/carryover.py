@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from lab.manifest.read import quote_argument
 from lab.tools.pods.outputs import RenderedInput
 from lab.tools.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis
 from lab.tools.scan.unapplied import is_finding, lacks_only_requests, mark_possible
@@ -22,7 +23,7 @@ def mark_possible_by_defaults(diagnosis: ScanDiagnosis, rendering: RenderedInput
     if unit is None or not unit.is_chart or not lacks_only_requests(diagnosis):
         return diagnosis
     note = f"the default values request nothing, but any that do make it affected; {_OWN_VALUES}"
-    return mark_possible(diagnosis, note.format(chart=unit.argument), minor)
+    return mark_possible(diagnosis, note.format(chart=quote_argument(unit.root)), minor)
 
 
 def carry_over(
@@ -38,7 +39,7 @@ def carry_over(
         if chart := rendering.find_chart_unit(diagnosis.file):
             own = [finding for finding in findings if finding.file in chart.outputs and not finding.sources]
             is_repeated = any(_may_repeat(finding, diagnosis) for finding in own)
-            note = "" if is_repeated else f"{_OTHER_VALUES}; {_OWN_VALUES.format(chart=chart.argument)}"
+            note = "" if is_repeated else f"{_OTHER_VALUES}; {_OWN_VALUES.format(chart=quote_argument(chart.root))}"
         else:
             note = _explain_elsewhere(diagnosis, rendering)
         if note:

@@ -23,7 +23,7 @@ from typing import NamedTuple
 from lab.core.model import ParseError
 from lab.core.texts import printable
 from lab.manifest.podspecs import list_workloads
-from lab.manifest.read import Item, format_argument, read
+from lab.manifest.read import Item, quote_argument, read
 from lab.manifest.workloads import Workload, get_namespace
 from lab.tools.external import programs
 from lab.tools.fragments import mentions_pods
@@ -246,7 +246,7 @@ class OtherValues:
         return printable(f"{note}; for a definite answer: {self._format_scan()}")
 
     def _format_scan(self) -> str:
-        chart = shlex.quote(format_argument(self.templates.chart.location.file))
+        chart = quote_argument(self.templates.chart.location.file)
         return f"lab scan --helm {chart} -f VALUES.yaml"
 
 
