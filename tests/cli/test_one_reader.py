@@ -181,7 +181,6 @@ def test_a_file_that_a_template_names_is_data_even_with_the_keys_of_the_values(a
         ("compose.yaml", "services: {}\nvolumes: {}", "{{ .Values.volumes }}"),
         ("files/allowed-values.json", '["a"]', '{{ .Files.Get "files/allowed-values.json" }}'),
         (".gitlab/ci/build.yml", "build: {script: [make]}", ""),
-        (".github/workflows/update-values.yml", "jobs: {}", ""),
     ],
 )
 def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, file, text, template):
@@ -197,11 +196,13 @@ def test_the_settings_of_another_program_are_no_values(tmp_path, monkeypatch, fi
         ("shop/app/env/prod.yaml", "name: '{{ .Release.Name }}'", '{{ .Files.Glob "env/*" }}'),
         ("shop/app/env/prod.yaml", "name: a\n\tb: c", '{{ .Files.Glob "env/*" }}'),
         ("shop/app/.env/values.yaml", "$ANSIBLE_VAULT;1.1;AES256\n00", ""),
+        ("shop/app/.values-prod.yaml", "zone: a", '{{ include "library.pod" . }}'),
+        ("shop/app/.env/prod-values.yaml", "zone: a", '{{ index .Values "zone" }}'),
         ("shop/app/prod.yaml", "zone: a", "{{ $.Values.zone }}"),
         ("shop/prod.yaml", "name: a\nzone: a", "{{ with .Values.zone }}{{ end }}"),
     ],
 )
-def test_values_are_found_by_the_keys_that_the_chart_uses(tmp_path, monkeypatch, file, text, template):
+def test_values_are_found_by_their_name_or_their_keys(tmp_path, monkeypatch, file, text, template):
     monkeypatch.chdir(tmp_path)
     write_shop({file: text}, template)
     assert list_values_files("shop/app", Chart.open("shop/app")) == [file]

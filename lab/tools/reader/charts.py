@@ -205,9 +205,9 @@ def _has_own_values(path: str, name: str, chart: Chart) -> bool:
     if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
         return False
     text = read_if_possible(path)
-    has_known_key = text.startswith(VAULT) or _rate_keys(_read_keys(text), chart) > 0
+    has_known_key = _rate_keys(_read_keys(text), chart) > 0
     if _HIDDEN.search(name):
-        return share == 1 and has_known_key
+        return share == 1 and (has_known_key or "values" in name)
     if chart.names_file(name):
         is_template = "{{" in text and not parse_mapping(text)
         return share > _MOST_KEYS and has_known_key and not is_template
