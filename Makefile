@@ -29,8 +29,8 @@ INSTALL_PACKAGES := sh scripts/install-packages.sh
 CHECK_PYTHON := import sys; sys.version_info >= (3, 11) or sys.exit("%s is Python %s, but the lab needs 3.11 or later: \
 	install a newer one and name it, as in make %s PYTHON=python3.13" % (sys.argv[1], sys.version.split()[0], sys.argv[2]))
 NAME_VENV_PACKAGE := import sys; print("python3.%d-venv" % sys.version_info[1])
-# A worker runs whole files, whose tests share their node. tests/conftest.py chooses their order and the number of workers.
-PARALLEL := --numprocesses=auto --dist=loadfile --no-loadscope-reorder
+# A worker runs whole files, whose tests share their node. tests/conftest.py chooses their groups and the number of workers.
+PARALLEL := --numprocesses=auto --dist=loadgroup --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
 PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc6-dev mmdebstrap openssh-client patch \
 	python3-venv uidmap xz-utils

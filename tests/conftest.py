@@ -13,6 +13,7 @@ import psutil
 import pytest
 
 from lab.core import model
+from lab.core.formatting import group_pairs
 from lab.kubernetes import download
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
@@ -95,16 +96,24 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_finish(session):
-    """Order the tests that are left after the selection."""
-    session.items[:] = selection.order_files(session.items)
+    """Order the tests that are left after the selection, and group them for the workers."""
+    groups = selection.group_files(session.items, NODE_SLOTS)
+    for number, group in enumerate(groups):
+        for item in group:
+            item.add_marker(pytest.mark.xdist_group(str(number)))
+    session.items[:] = [item for group in groups for item in group]
+
+
+@pytest.fixture(scope="session")
+def tests_by_file(request):
+    return group_pairs((item.path, item) for item in request.session.items)
 
 
 @pytest.fixture(scope="module", autouse=True)
-def turn(request, tmp_path_factory):
+def turn(request, tests_by_file, tmp_path_factory):
     """Let a file wait until the machine has room for it. Its nodes can live from its first test to its last."""
-    items = [item for item in request.session.items if item.path == request.path]
     # The temporary folders of all workers have the same parent.
-    with selection.take_turn(items, tmp_path_factory.getbasetemp().parent / "slots", NODE_SLOTS):
+    with selection.take_turn(tests_by_file[request.path], tmp_path_factory.getbasetemp().parent / "machine.lock"):
         yield
 
 

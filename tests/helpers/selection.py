@@ -2,15 +2,11 @@
 
 import fcntl
 import itertools
-import time
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager
 
 import hypothesis
 
 from lab.core.formatting import group_pairs
-
-NODE_SHARE = 0.75
-"""The files with nodes are spread over this share of the run, so that none of them is left at its end."""
 
 
 def scale_examples(count):
@@ -38,23 +34,23 @@ def _is_long(items):
     return _has_mark(items, "scenario") or _has_mark(items, "e2e")
 
 
-def order_files(items):
-    """Return the tests with the files that need a slot spread out, so that a worker seldom waits for one.
+def group_files(items, slots):
+    """Return the groups of tests in the order in which they start. One worker runs a whole group.
 
-    Long tests come first. A file with a test that runs alone comes last, because that waits until the other workers
-    are idle.
+    The files that need a slot form one group for each slot, so that no worker waits for one. Any other file is a group
+    of its own, and long ones come first. A file with a test that runs alone comes last, because it waits until the
+    other workers are idle.
     """
-    files = list(group_pairs((item.path, item) for item in items).values())
-    with_slot = [tests for tests in files if any(map(needs_slot, tests))]
-    others = [tests for tests in files if tests not in with_slot]
-    placed = [(NODE_SHARE * index / len(with_slot), tests) for index, tests in enumerate(with_slot)]
-    placed += [(index / len(others), tests) for index, tests in enumerate(others)]
-
-    def rank(entry):
-        position, tests = entry
-        return _has_mark(tests, "alone"), not _is_long(tests), position
-
-    return [item for _, tests in sorted(placed, key=rank) for item in tests]
+    shared = [[] for _ in range(slots)]
+    turns = itertools.cycle(shared)
+    others = []
+    for tests in group_pairs((item.path, item) for item in items).values():
+        if any(map(needs_slot, tests)) and not _has_mark(tests, "alone"):
+            next(turns).extend(tests)
+        else:
+            others.append(tests)
+    others.sort(key=lambda tests: (_has_mark(tests, "alone"), not _is_long(tests)))
+    return [tests for tests in (*shared, *others) if tests]
 
 
 def _has_mark(items, name):
@@ -62,36 +58,12 @@ def _has_mark(items, name):
 
 
 @contextmanager
-def take_turn(items, folder, slots):
-    """Wait until the tests of a file may run: alone if one has that mark, and with a slot if one needs it."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with ExitStack() as stack:
-        machine = stack.enter_context((folder / "machine").open("w"))
-        fcntl.flock(machine, fcntl.LOCK_EX if _has_mark(items, "alone") else fcntl.LOCK_SH)
-        # A forked child that outlives the tests would keep the lock.
-        stack.callback(fcntl.flock, machine, fcntl.LOCK_UN)
-        if any(map(needs_slot, items)):
-            stack.enter_context(hold_slot(folder, slots))
-        yield
-
-
-@contextmanager
-def hold_slot(folder, count):
-    """Hold one of so many locks, which all processes share."""
-    for number in itertools.cycle(range(count)):
-        with (folder / str(number)).open("w") as lock:
-            if _try_lock(lock):
-                try:
-                    yield
-                finally:
-                    # A forked child that outlives the tests would keep the lock.
-                    fcntl.flock(lock, fcntl.LOCK_UN)
-                return
-        time.sleep(0.2)
-
-
-def _try_lock(file):
-    with suppress(BlockingIOError):
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        return True
-    return False
+def take_turn(items, lock_path):
+    """Wait until the tests of a file may run: alone if one has that mark, and never beside such a file."""
+    with lock_path.open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX if _has_mark(items, "alone") else fcntl.LOCK_SH)
+        try:
+            yield
+        finally:
+            # A forked child that outlives the tests would keep the lock.
+            fcntl.flock(lock, fcntl.LOCK_UN)

@@ -24,30 +24,16 @@ def test_every_matrix_keeps_a_case(named, further):
     assert "".join(item.callspec.id for item in selection.list_further_cases(items)) == 2 * further
 
 
-def test_files_with_nodes_are_apart_and_none_is_lost():
-    items = [build_item("alone", node=(), scenario=(), alone=()), build_item("n1", node=()), build_item("n2", node=())]
-    items += [build_item(path) for path in "abcd"]
+@pytest.mark.parametrize(
+    ("slots", "with_nodes"), [(1, ["n1 n1 n2 n3"]), (2, ["n1 n1 n3", "n2"]), (4, ["n1 n1", "n2", "n3"])]
+)
+def test_files_with_nodes_share_a_group_for_each_slot_and_none_is_lost(slots, with_nodes):
+    items = [build_item("alone", node=(), alone=())]
+    items += [build_item(path) for path in ("a", "a", "b", "n1")]
+    items += [build_item(path, node=()) for path in ("n1", "n2", "n3")]
     items.append(build_item("scenario", node=(), scenario=()))
-    assert " ".join(item.path for item in selection.order_files(items)) == "scenario n1 a b n2 c d alone"
-
-
-def test_a_file_waits_while_all_slots_are_taken(tmp_path, monkeypatch):
-    has_waited = threading.Event()
-    monkeypatch.setattr(selection, "time", SimpleNamespace(sleep=lambda seconds: has_waited.set()))
-    order = []
-
-    def use_slot():
-        with selection.hold_slot(tmp_path, 2):
-            order.append("third")
-
-    third = threading.Thread(target=use_slot)
-    with selection.hold_slot(tmp_path, 2), selection.hold_slot(tmp_path, 2):
-        has_waited.clear()
-        third.start()
-        assert has_waited.wait(60)
-        order.append("released")
-    third.join()
-    assert order == ["released", "third"]
+    groups = [" ".join(item.path for item in group) for group in selection.group_files(items, slots)]
+    assert groups == [*with_nodes, "scenario", "a a", "b", "alone"]
 
 
 @pytest.mark.parametrize(("marks", "is_shared"), [({}, True), ({"alone": ()}, False)])
@@ -55,11 +41,11 @@ def test_one_test_that_runs_alone_keeps_the_machine_for_its_whole_file(tmp_path,
     has_started = threading.Event()
 
     def run_other_file():
-        with selection.take_turn([build_item("other")], tmp_path, 1):
+        with selection.take_turn([build_item("other")], tmp_path / "lock"):
             has_started.set()
 
     other = threading.Thread(target=run_other_file)
-    with selection.take_turn([build_item("file"), build_item("file", **marks)], tmp_path, 1):
+    with selection.take_turn([build_item("file"), build_item("file", **marks)], tmp_path / "lock"):
         other.start()
         assert has_started.wait(60 if is_shared else 0.2) == is_shared
     other.join()
