@@ -7,6 +7,7 @@ difference is no change between the versions. One from 43 s to 5 s is.
 
 from __future__ import annotations
 
+import bisect
 import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
@@ -78,8 +79,15 @@ def _read_losses(attempt: Reading) -> list[Loss]:
 
 
 def _find_largest_loss_s(losses: Sequence[Loss], seconds: float) -> float:
-    """A value does not say when it began, so this is the worst period of its length."""
-    return max(_add_up(losses, first.start_s, first.start_s + seconds) for first in losses)
+    """Return the loss in the worst period of this length, because a value does not say when it began."""
+    ordered = sorted(losses, key=lambda loss: loss.start_s)
+    starts = [loss.start_s for loss in ordered]
+    totals = []
+    for first, start_s in enumerate(starts):
+        end_s = start_s + seconds
+        after_last = bisect.bisect_left(starts, end_s)
+        totals.append(_add_up(ordered[first:after_last], start_s, end_s))
+    return max(totals)
 
 
 def _add_up(losses: Sequence[Loss], start_s: float, end_s: float) -> float:

@@ -9,6 +9,7 @@ import pytest
 from lab.cli.reader import open_results
 from lab.core.model import Cell, Gate
 from lab.report import diff, diff_text
+from lab.report.changes import shared_cores
 from lab.report.changes.shared_cores import format_commands
 from lab.report.side_names import load_sides
 from lab.results.reading import Reading
@@ -116,3 +117,10 @@ def test_the_command_selects_the_distribution_and_the_gates():
         "lab run --provider digitalocean --distro k3s --versions v1.37.1+k3s1 "
         "--gate-leg v1.37.1+k3s1:MemoryQoS=true --stages eviction --parallel 1"
     ]
+
+
+@pytest.mark.parametrize(("seconds", "lost_s"), [(0, 0), (5, 4), (10, 8), (15, 10), (25, 12), (35, 15), (100, 19)])
+def test_the_worst_period_has_a_share_of_the_sample_in_which_it_ends(seconds, lost_s):
+    samples = [(40, 50, 6), (0, 10, 1), (10, 20, 8), (20, 30, 4)]
+    losses = [shared_cores.Loss(*sample) for sample in samples]
+    assert shared_cores._find_largest_loss_s(losses, seconds) == lost_s
