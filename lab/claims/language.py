@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import functools
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -116,11 +117,17 @@ def _parse_code_block(code_block: CodeBlock) -> list[Claim]:
 
 def applies(claim: Claim, cell: Cell) -> bool:
     """Return whether the claim applies to the cell. Raise UsageError if ``when`` does not evaluate to a boolean."""
-    result = evaluate_condition(claim.when, cell, {})
+    result = _evaluate_when(claim.when, cell)
     if result.value is None:
         message = f"`when` of claim {claim.id} fails for {cell.name} (it can use minor, version and gate()): "
         raise _make_error(claim.line, message + result.reason)
     return bool(result.value)
+
+
+@functools.lru_cache(maxsize=1024)
+def _evaluate_when(expression: str, cell: Cell) -> Result:
+    """Return the result of a ``when``, which many claims share and which reads no measurement."""
+    return evaluate_condition(expression, cell, {})
 
 
 def list_expressions(claim: Claim) -> list[ast.expr]:

@@ -6,6 +6,7 @@ Subcommands import measurement dependencies lazily, so that `lab scan` starts qu
 from __future__ import annotations
 
 import gc
+import inspect
 import io
 import os
 import sys
@@ -97,8 +98,11 @@ def build_app(subcommand: str = "") -> typer.Typer:
 
 
 def _import_command(target: str) -> Any:
-    module, _, function = target.partition(":")
-    return getattr(import_module(f"lab.cli.{module}"), function)
+    module, _, name = target.partition(":")
+    function = getattr(import_module(f"lab.cli.{module}"), name)
+    # Typer would evaluate the text of each annotation several times.
+    function.__annotations__ = inspect.get_annotations(function, eval_str=True)
+    return function
 
 
 def _print_version(requested: bool) -> None:

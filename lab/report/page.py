@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -107,6 +108,7 @@ def _render_document(title: str, body: str) -> str:
     return markdown.escape_controls(document)
 
 
+@functools.cache
 def _load_templates() -> jinja2.Environment:
     templates = jinja2.Environment(
         loader=jinja2.PackageLoader("lab.report", "."),
