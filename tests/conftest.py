@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import math
 import os
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ import platformdirs
 import psutil
 import pytest
 
+from lab.cli.main import GC_THRESHOLD
 from lab.core import model
 from lab.core.formatting import group_pairs
 from lab.kubernetes import download
@@ -34,6 +36,9 @@ WORKER_BYTES = 2 << 30
 
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
+
+# As in the `lab` command. The collected tests stay alive too.
+gc.set_threshold(GC_THRESHOLD)
 
 # A failed download is retried twice, without a pause.
 download.RETRY_DELAYS_S = (0, 0)

@@ -12,8 +12,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.cli.main import main
+from lab.tools.check.servers import Servers
 from tests.helpers.manifests import load_workloads
 from tests.helpers.selection import scale_examples
+from tests.tools.check.fakes import accept_objects
 
 
 def pod(name="web", metadata="", spec=""):
@@ -249,7 +251,8 @@ def test_a_suggested_limit_is_marked_as_an_example_with_its_consequence():
     assert all(text in run("why .")[1] for text in ("# for example", "throttled"))
 
 
-def test_try_lists_all_rejections_with_their_locations():
+def test_try_lists_all_rejections_with_their_locations(monkeypatch):
+    monkeypatch.setattr(Servers, "_ask_together", accept_objects)
     write({"a.yaml": "---\n".join(pod(name, spec="  hostPID: true\n") for name in "ab")})
 
     code, output = run("try a.yaml --real-images --versions 1.37")

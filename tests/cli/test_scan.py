@@ -398,7 +398,7 @@ def test_a_damaged_runner_configuration_is_reported_at_its_line(run, tmp_path):
 # --- a cluster --------------------------------------------------------------------------------------------------------
 
 KUBECTL = """\
-#!{python}
+#!{python} -S
 import json, re, sys
 if "config" in sys.argv:
     sys.exit(print("https://cluster.example"))

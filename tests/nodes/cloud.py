@@ -372,7 +372,7 @@ class Handler(BaseHTTPRequestHandler):
             status, data = cloud.answer(self.command, self.api_path, query, json.loads(text or "{}"))
         answer = b"" if data is None else json.dumps(data).encode()
         if DESCRIPTION:
-            cloud.against_description += validate(self.command, url.path, query, text, status, answer)
+            cloud.against_description += validate(self.command, url.path, tuple(query.items()), text, status, answer)
         return status, answer
 
     def respond(self, status: int, answer: bytes) -> None:
@@ -418,7 +418,10 @@ def description() -> Any:
     return OpenAPI.from_dict(spec)
 
 
-def validate(method: str, path: str, query: dict[str, str], text: bytes, status: int, answer: bytes) -> list[str]:
+@cache
+def validate(
+    method: str, path: str, query: tuple[tuple[str, str], ...], text: bytes, status: int, answer: bytes
+) -> list[str]:
     """Validate a response, and its request if that succeeded, against the OpenAPI description."""
     from openapi_core.exceptions import OpenAPIError
     from openapi_core.testing import MockRequest, MockResponse
@@ -427,7 +430,7 @@ def validate(method: str, path: str, query: dict[str, str], text: bytes, status:
         "https://api.digitalocean.com",
         method.lower(),
         path,
-        args=query,
+        args=dict(query),
         data=text or None,
         headers={"Authorization": f"Bearer {TOKEN}"},
         content_type="application/json",
