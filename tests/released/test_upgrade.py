@@ -25,6 +25,7 @@ EARLIER = {
     "0.13.0": "842d3e71",
     "0.14.0": "f52ea037",
     "0.14.1": "29dace80",
+    "0.14.2": "c60a9abd",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
