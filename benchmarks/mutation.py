@@ -123,7 +123,11 @@ PROPERTY = re.compile(r"^    @property\n(    def (\w+).*\n(?:\n*        .*\n)+)"
 CACHE = re.compile(r"^@functools\.(lru_)?cache.*\n", re.MULTILINE)
 
 
-def prepare(work, paths, tests):
+def locate_module(module):
+    return module.replace(".", "/") + ".py"
+
+
+def prepare(work, area, paths, tests):
     """Copy the project to `work`, and configure mutmut for one area."""
     shutil.rmtree(work, ignore_errors=True)
     shutil.copytree(ROOT / "lab", work / "lab")
@@ -131,8 +135,9 @@ def prepare(work, paths, tests):
     (work / "mutants").mkdir()
     for name in ("CLAIM.md", "docs", "experiments", "manifests", "node-scripts", "results"):
         (work / "mutants" / name).symlink_to(ROOT / name)
-    for path in paths:
-        # mutmut skips decorated functions, and a cache would answer in place of a mutant.
+    modules, _ = AREAS[area]
+    for path in map(locate_module, modules):
+        # mutmut skips decorated functions, and a cache would answer in place of a mutant, even one of another module.
         source = CACHE.sub("", (ROOT / path).read_text())
         (work / path).write_text(PROPERTY.sub(r"\1    \2 = property(\2)\n", source))
     table = f"[tool.mutmut]\nonly_mutate = {paths}\npytest_add_cli_args_test_selection = {tests}\n"
@@ -151,9 +156,9 @@ def format_diffs(path, mutants):
 def measure(area, modules, tests):
     """Return the numbers of mutants and of survivors."""
     work = ROOT / "build" / "mutation" / area
-    paths = [module.replace(".", "/") + ".py" for module in modules]
+    paths = [locate_module(module) for module in modules]
     patterns = [f"{module}.x?{name}__mutmut_*" for module, names in modules.items() for name in names]
-    prepare(work, paths, tests)
+    prepare(work, area, paths, tests)
     with (work / "mutmut.log").open("w") as log:
         command = [
             "nice",
