@@ -9,8 +9,17 @@ from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
 from lab.experiment import HELPERS, Experiment
-from lab.results.choice import choose, explain_other_inputs, format_attempt, format_detail, get_choice_key, get_facts
+from lab.results.choice import (
+    choose,
+    explain_other_inputs,
+    format_attempt,
+    format_detail,
+    get_choice_key,
+    get_facts,
+    rank,
+)
 from lab.results.contrast import combine, contrast, list_doubts
+from lab.results.identity.compare import name_inputs
 from lab.results.identity.stored import identify, list_changes
 from lab.results.importing import Offer, count_offers, plan_import, store_offers
 from lab.results.reading import read
@@ -18,7 +27,7 @@ from lab.results.store import Attempt, Store
 from lab.terminal import console
 
 _REMEDIES = (
-    format_detail("if your attempts are outdated, add those of all versions at once, or first run `lab run --missing`"),
+    format_detail("if your attempts are outdated, add those of all versions at once, or first measure them again"),
     format_detail("if the others are, add them to another folder with --results; `lab diff` compares two folders"),
 )
 
@@ -67,20 +76,20 @@ def _list_all(store: Store) -> list[Attempt]:
 
 
 def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> list[str]:
-    """Return why the summary would refuse the results afterwards, or would lose one that fits the user's files."""
+    """Return why the summary would refuse the results afterwards, or which newer attempts have other inputs."""
     before = {get_choice_key(attempt): attempt for attempt in _choose_own(known, experiment)}
     after = _choose_own([*known, *new], experiment)
     problems = explain_other_inputs(after, experiment)
     if not before and after and _would_hide_current_reference(known, after, experiment):
-        names = ", ".join(list_changes(after[0], experiment))
+        names = name_inputs(list_changes(after[0], experiment))
         text = f"the summary would open with {format_attempt(after[0])}, which differs in {names}"
         problems.append(format_detail(text))
-    for attempt in after:
+    for attempt in _choose_own(new, experiment):
         old = before.get(get_choice_key(attempt), attempt)
-        if old is attempt or list_changes(old, experiment):
+        if rank(old) <= rank(attempt) or list_changes(old, experiment):
             continue
         if changes := list_changes(attempt, experiment):
-            names = ", ".join(changes)
+            names = name_inputs(changes)
             text = f"{format_attempt(attempt)} differs in {names} from your {format_attempt(old)}"
             problems.append(format_detail(text))
     return problems

@@ -51,6 +51,7 @@ def bisect(
       6  a node was left behind
     """
     from lab.claims import history
+    from lab.cli.reader import Reader
     from lab.cli.run_report import update_summary
     from lab.experiment import Experiment
     from lab.runner.bisect import list_releases, search
@@ -69,14 +70,11 @@ def bisect(
         versions=releases,
         stages=[chosen.stage],
         quick=quick,
-        missing=True,
         parallel=1,
         results=results,
         artifacts=artifacts,
     )
     plan, lab = make_plan(flags, nodes)
-    # A change in the lab would pass for a change in Kubernetes.
-    plan = replace(plan, reuses_other_releases=False)
     console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
     _validate_search(chosen, plan, lab)
     judge = _Judge(chosen, plan, lab, max_cost)
@@ -84,7 +82,8 @@ def bisect(
     cells = dict(zip(releases, plan.cells, strict=True))
     change = search(releases, lambda release: judge.decide(cells[release]))
     if not quick:
-        update_summary(lab, replace(flags, max_cost=max_cost), nodes)
+        reader = Reader(lab.experiment, replace(flags, max_cost=max_cost), nodes, is_validated=True)
+        update_summary(reader, lab.store)
     if change is not None:
         judge.warn_about_software(cells[change.before], cells[change.after])
     if as_json:
@@ -122,13 +121,13 @@ class _Judge:
     """Judges a claim on one release at a time, within ``--max-cost``."""
 
     def __init__(self, claim: Claim, plan: Plan, lab: Lab, max_cost: float | None) -> None:
-        from lab.runner.schedule import find_reusable
+        from lab.runner.schedule import find_current
 
         self._claim = claim
         self._plan = plan
         self._lab = lab
         self._max_cost = max_cost
-        self._reusable = find_reusable(plan, lab)
+        self._reusable = find_current(plan, lab)
         self._measured: list[Cell] = []
         self._judged: dict[Cell, Reading] = {}
 
@@ -199,7 +198,7 @@ class _Judge:
         from lab.runner.estimate import check_cost, estimate_cost
 
         self._measured.append(cell)
-        so_far = replace(self._plan, cells=tuple(self._measured), only_missing=False)
+        so_far = replace(self._plan, cells=tuple(self._measured))
         total = estimate_cost(so_far, self._lab)
         check_cost(total, self._max_cost, f"stopped before {cell.label}")
 

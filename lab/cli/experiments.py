@@ -44,8 +44,8 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def plan_run(folder: Path, version: str) -> tuple[Plan, Lab]:
-    """Return the plan of `lab run FOLDER --versions VERSION --missing --provider local`."""
-    flags = Flags(folder=folder, versions=[version], missing=True, artifacts=_read_artifacts())
+    """Return the plan of `lab run FOLDER --versions VERSION --provider local`."""
+    flags = Flags(folder=folder, versions=[version], artifacts=_read_artifacts())
     return make_plan(flags, NodeFlags(provider="local", given={}), warns=False)
 
 

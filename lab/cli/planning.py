@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
 from lab.cli.setup import make_lab, open_releases, warn_about_real_images
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs
 from lab.core.model import Cell, UsageError
 from lab.core.texts import printable
 from lab.nodes import preflight
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
     from lab.nodes.contract import Provider
+    from lab.results.standing import Standing
     from lab.runner.estimate import Estimate
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
@@ -122,7 +123,6 @@ def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, p
         options=Options(quick=flags.quick, reps=flags.reps or preset.reps, order=flags.order),
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
-        only_missing=flags.missing,
     )
     if flags.is_remote:
         return plan
@@ -146,8 +146,8 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
     return f"{count(cost.nodes, 'node')} ({lab.provider.name}), roughly {cost.minutes} min{price}"
 
 
-def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
-    """Return the lines that describe a plan."""
+def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
+    """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
     from lab.stages.common.admission import format_substitutions
 
     if not plan.cells:
@@ -157,9 +157,10 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
         lines.append(f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
     labels = [cell.label for cell in plan.cells]
     running = [stage.name for stage in plan.stages]
-    lines.append(f"{', '.join(labels)}: {', '.join(running)}")
+    lines += _describe_missing(missing) or [f"{', '.join(labels)}: {', '.join(running)}"]
     lines.append(describe_cost(lab, cost))
-    if skipped := [claim for claim in lab.claims.claims if claim.stage not in running]:
+    skipped = [claim for claim in lab.claims.claims if claim.stage not in running]
+    if skipped and not missing:
         stages = ", ".join(dict.fromkeys(claim.stage for claim in skipped))
         lines.append(f"{count(len(skipped), 'claim')} will not be judged; skipped stages: {stages}")
     substitutions = {}
@@ -168,6 +169,13 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
             pod = lab.experiment.substitute(name)
             substitutions[name] = pod.describe() if pod else []
     return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
+
+
+def _describe_missing(missing: Sequence[Standing]) -> list[str]:
+    """Return lines such as ``v1.36.5, v1.37.1: cpu, eviction (not measured yet)``."""
+    by_reason = group_pairs(((standing.cell.label, standing.explain()), standing.stage) for standing in missing)
+    by_text = group_pairs((f"{', '.join(stages)} ({reason})", label) for (label, reason), stages in by_reason.items())
+    return [f"{', '.join(labels)}: {text}" for text, labels in by_text.items()]
 
 
 def list_node_commands(plan: Plan, lab: Lab) -> list[str]:

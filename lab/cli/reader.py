@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
+from lab.core import node_scripts
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
@@ -53,7 +54,7 @@ class Reader:
     """Judges and selects attempts, and prints each warning once.
 
     An experiment ``is_validated`` if a run has checked its files and printed their warnings.
-    ``flags`` and ``nodes`` are the user's arguments, for the command that ends a refusal to mix. A command that only
+    ``flags`` and ``nodes`` are the user's arguments, for the commands that it advises. A command that only
     reads has just a ``folder``.
     """
 
@@ -80,6 +81,7 @@ class Reader:
             self._check_claims()
         if not is_validated:
             self._warn([*experiment.misnamed, *experiment.warnings, *self._claims.warnings])
+            self._warn(node_scripts.list_warnings(experiment.results.parent))
             for mistakes in experiment.mistakes.values():
                 self._warn(mistakes)
             self._warn([*self._errors, *self._claims.errors])
@@ -132,13 +134,9 @@ class Reader:
             selection = select(readings, self.experiment)
         except MixedInputsError as error:
             # Its advice needs the code that plans a run.
-            from lab.cli.refusal import explain_refusal
-            from lab.cli.run_options import Flags
+            from lab.cli.run_again import explain_refusal
 
-            is_own = store.root.resolve() == self.experiment.results.resolve()
-            given = self._flags or Flags(folder=self._folder)
-            flags = replace(given, results=None if is_own else store.root)
-            raise ResultsError(explain_refusal(error, flags, self._nodes)) from error
+            raise ResultsError(explain_refusal(error, self._build_flags(store), self._nodes)) from error
         analyses = []
         for analysis in build_analyses(selection.groups, file.claims, self.experiment, file.heading):
             self._warn(text.replace("`", "") for text in analysis.list_changes())
@@ -146,6 +144,21 @@ class Reader:
             self._warn(warnings)
             analyses.append(replace(analysis, warnings=warnings))
         return analyses, selection
+
+    def advise(self, analysis: Analysis, store: Store) -> list[str]:
+        """Return the lines that say how to measure the user's changed and failed stages, if there are any."""
+        unfinished = analysis.list_unfinished()
+        if not unfinished or analysis.group.is_reference:
+            return []
+        from lab.cli.run_again import advise
+
+        return advise(unfinished, "To measure what changed or failed", self._build_flags(store), self._nodes)
+
+    def _build_flags(self, store: Store) -> Flags:
+        from lab.cli.run_options import Flags
+
+        is_default = store.root.resolve() == self.experiment.results.resolve()
+        return replace(self._flags or Flags(folder=self._folder), results=None if is_default else store.root)
 
     def _list_warnings(self, analysis: Analysis, file: ClaimFile) -> list[str]:
         """Reports are committed, so these texts have no paths of this machine."""

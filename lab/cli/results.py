@@ -15,6 +15,7 @@ from lab.core.texts import read_text
 from lab.terminal import console
 
 if TYPE_CHECKING:
+    from lab.cli.reader import Reader
     from lab.report.analysis import Analysis
     from lab.report.selection import Selection
     from lab.results.reading import Reading
@@ -37,7 +38,7 @@ def summary(
     junit: JunitOption = None,
     as_json: console.JsonOption = False,
 ) -> int:
-    """Write results/summary.md from the stored results and print the conclusion.
+    """Write results/summary.md from the stored results and print their table.
 
     Examples:
       lab summary
@@ -79,7 +80,7 @@ def summary(
         console.show_json(serialize_verdicts(selection.attempts))
         mention_set_aside(selection)
     else:
-        _show_conclusion(analyses, selection, store)
+        _show_conclusion(analyses, selection, reader, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
@@ -97,23 +98,31 @@ def _check_summary(store: Store, analyses: Sequence[Analysis], selection: Select
 
 
 def mention_set_aside(selection: Selection) -> None:
-    """Say which attempts of the reference are left out, if any are."""
-    if set_aside := selection.describe_set_aside():
-        console.note(set_aside)
+    """Say which attempts are left out because of their inputs, if any are."""
+    for text in selection.describe_omissions():
+        console.note(text)
 
 
-def _show_conclusion(analyses: Sequence[Analysis], selection: Selection, store: Store) -> None:
-    from lab.report.analysis import format_conclusion
+def _show_conclusion(analyses: Sequence[Analysis], selection: Selection, reader: Reader, store: Store) -> None:
+    from lab.cli import closing
+    from lab.report import article
+    from lab.report.news import News
 
-    lines = [format_conclusion(analyses[0]) if analyses else "No results yet."]
-    if analyses and analyses[0].group.is_reference:
-        lines.insert(0, f"{analyses[0].describe_run()}:")
-    for other in analyses[1:]:
+    if not analyses:
+        console.show("No results yet.")
+        return
+    first, *others = analyses
+    console.show(f"{first.describe_run()}:")
+    closing.show_answer(first, News(), with_held=not article.is_bundled_text(reader.claims.text))
+    lines = [closing.format_totals(first)]
+    for other in others:
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
-    if set_aside := selection.describe_set_aside():
-        lines.append(set_aside)
-    console.show("\n".join(lines) + f" More: {store.root / 'summary.md'}")
+    lines += selection.describe_omissions()
+    lines.append(f"Summary: {store.root / 'summary.md'}")
+    console.show("\n".join(lines))
+    for line in reader.advise(first, store):
+        console.show_line(line)
 
 
 def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
@@ -190,5 +199,5 @@ def judge(
     else:
         analyses, selection = reader.select(store, file, readings)
         write_reports(reader.experiment, store, analyses, selection)
-        _show_conclusion(analyses, selection, store)
+        _show_conclusion(analyses, selection, reader, store)
     return EXIT_OK

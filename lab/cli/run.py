@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -14,11 +15,13 @@ from lab.cli.provider_options import NodeFlags, add_node_flags
 from lab.cli.result_options import FolderArgument
 from lab.cli.run_options import Flags
 from lab.cli.setup import set_verbose
-from lab.core.model import EXIT_OK, UsageError, combine_exit_codes
+from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes
+from lab.core.signals import answer_signals
 from lab.terminal import console
 from lab.terminal.console import is_verbose
 
 if TYPE_CHECKING:
+    from lab.results.standing import Standing
     from lab.runner.estimate import Estimate
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
@@ -84,18 +87,25 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     from lab.cli.run_report import RunReport, write_junit
     from lab.runner.estimate import check_cost, estimate_cost
     from lab.runner.run import run_plan
-    from lab.runner.schedule import drop_measured, find_reusable
+    from lab.runner.schedule import assess_plan, drop_measured, list_reusable
     from lab.runner.validation import explain_uncommitted, validate
 
     console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags, nodes)
     validate(requested, lab)
-    reused = find_reusable(requested, lab)
+    standings = assess_plan(requested, lab) if flags.missing else []
+    reused = list_reusable(standings)
+    missing = [standing for standing in standings if not standing.is_reusable]
     pending = drop_measured(requested, reused)
     cost = estimate_cost(pending, lab)
-    _show_plan(pending, lab, cost, flags, nodes)
-    check_cost(cost, flags.max_cost)
+    _show_plan(describe_rental(cost, nodes) + describe(pending, lab, cost, missing), pending, lab, flags)
+    report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)
+    try:
+        check_cost(cost, flags.max_cost)
+    except UsageError as error:
+        advice = [] if flags.dry_run else report.build_ending(reused).advise_cost(cost.dollars)
+        raise UsageError("\n".join([str(error), *advice])) from error
     if flags.github:
         _show_workflow(pending, lab)
         return EXIT_OK
@@ -105,7 +115,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
         if uncommitted:
             _show_plan_line(f"The run cannot start yet: {uncommitted}", flags)
         if flags.as_json:
-            console.show_json(_serialize_plan(pending, lab, cost, requested.cells[0].distro))
+            console.show_json(_serialize_plan(requested, pending, lab, cost) | _serialize_missing(missing, flags))
         return EXIT_OK
     if uncommitted:
         raise UsageError(uncommitted)
@@ -114,18 +124,26 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     write_junit([], requested, flags.junit)
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json):
-        code = run_plan(pending, replace(lab, announces_results=True), kept.append, flags.dask)
-        report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)
+        try:
+            code = run_plan(pending, replace(lab, announces_results=True), kept.append, flags.dask)
+        except UsageError:
+            # The same arguments would fail again.
+            raise
+        except (Interrupted, LabError, OSError) as error:
+            with answer_signals(console.note, "the run has already stopped"):
+                return report.show_early_end(error, reused)
         return combine_exit_codes([code, report.show(reused)])
 
 
-def _show_plan(plan: Plan, lab: Lab, cost: Estimate, flags: Flags, nodes: NodeFlags) -> None:
+def _show_plan(lines: Sequence[str], plan: Plan, lab: Lab, flags: Flags) -> None:
     from lab.runner.validation import list_warnings
 
-    for line in describe_rental(cost, nodes) + describe(plan, lab, cost):
+    for line in lines:
         _show_plan_line(line, flags)
     for warning in _list_unused_flags(flags) + list_warnings(plan, lab):
         console.warn(warning)
+    if flags.dask and lab.experiment.edited_scripts:
+        console.warn("Dask workers use the node scripts of their own installation: make your edits there too")
 
 
 def _show_plan_line(line: str, flags: Flags) -> None:
@@ -152,14 +170,24 @@ def _show_workflow(plan: Plan, lab: Lab) -> None:
         typer.echo(render_workflow(plan, lab.experiment, installed.find_pip_url()))
 
 
-def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str, Any]:
+def _serialize_plan(requested: Plan, plan: Plan, lab: Lab, cost: Estimate) -> dict[str, Any]:
     return {
         "provider": lab.provider.name,
-        "distro": distro,
+        "distro": requested.cells[0].distro,
         "cells": [cell.label for cell in plan.cells],
-        "stages": [stage.name for stage in plan.stages],
+        "stages": [stage.name for stage in requested.stages],
         "nodes": len(plan.cells),
         "minutes": cost.minutes,
         "dollars": cost.dollars,
         "node_commands": list_node_commands(plan, lab),
     }
+
+
+def _serialize_missing(missing: Sequence[Standing], flags: Flags) -> dict[str, Any]:
+    if not flags.missing:
+        return {}
+    entries = [
+        {"cell": standing.cell.label, "stage": standing.stage, "state": standing.state, "changes": standing.changes}
+        for standing in missing
+    ]
+    return {"missing": entries}

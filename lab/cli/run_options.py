@@ -61,7 +61,7 @@ PathOption = Annotated[
     ),
 ]
 MissingOption = Annotated[
-    bool, typer.Option("--missing", help="Skip stages that have a valid stored result, also in the reference.")
+    bool, typer.Option("--missing", help="Skip the stages for which you have a current result, as after Ctrl-C.")
 ]
 ParallelOption = Annotated[
     int | None,

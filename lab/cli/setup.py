@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from lab.core.bundled import BUNDLED
 from lab.core.model import ParseError, UsageError
 from lab.core.progress import configure_logging
 from lab.terminal import console
@@ -73,7 +72,7 @@ def make_lab(
     from lab.runner.lab import Lab
 
     cache = get_cache_folder()
-    scripts = _read_node_scripts()
+    scripts = experiment.scripts
     nodes = replace(nodes, kernel_parameters=tuple(experiment.node.kernel_parameters))
     backend = load_provider(provider)(cache, artifacts, nodes, console.say)
     path = experiment.folder / "CLAIM.md"
@@ -99,11 +98,6 @@ def make_lab(
         log=console.say,
         display=console.progress_display,
     )
-
-
-def _read_node_scripts() -> dict[str, str]:
-    paths = sorted((BUNDLED / "node-scripts").iterdir())
-    return {path.name: path.read_text(encoding="utf-8") for path in paths if path.is_file()}
 
 
 def open_releases() -> Releases:

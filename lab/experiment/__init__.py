@@ -15,6 +15,7 @@ import jinja2
 import yaml
 from msgspec import structs
 
+from lab.core import node_scripts
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON, UsageError
 from lab.experiment import legacy
@@ -205,6 +206,16 @@ class Experiment:
     def is_fallback(self) -> bool:
         """Whether the bundled experiment is used because the working directory has none."""
         return self.results.parent != self.folder
+
+    @cached_property
+    def scripts(self) -> Mapping[str, str]:
+        """The node scripts by name. All experiments use those of the installation."""
+        return node_scripts.read_scripts()
+
+    @cached_property
+    def edited_scripts(self) -> frozenset[str]:
+        """The names of the node scripts that the user has edited."""
+        return node_scripts.find_edited(self.scripts)
 
     @cached_property
     def steps(self) -> list[Step]:

@@ -113,8 +113,6 @@ class Distro(ABC):
 
     version_suffix: ClassVar[str] = ""
     """The suffix of its versions, without the revision number: ``+k3s``."""
-    script_replacements: ClassVar[Mapping[str, tuple[str, ...]]] = {}
-    """Node scripts that replace those requested by stages."""
     has_separate_components: ClassVar[bool] = True
     """Whether API server and kubelet are separate processes, with their own feature gates and versions."""
     needs_local_node: ClassVar[bool] = False

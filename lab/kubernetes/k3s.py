@@ -73,7 +73,6 @@ class K3s(Distro):
     """Installs k3s releases."""
 
     version_suffix = "+k3s"
-    script_replacements: ClassVar = {"node_facts.sh": ("k3s_facts.sh",)}
     has_separate_components = False
     # Without a kubelet restart, every repetition waits for the pressure transition and for slower statistics.
     slowdown: ClassVar = {"eviction": 1.6, "eviction-priority": 1.6}

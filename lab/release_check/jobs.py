@@ -19,14 +19,14 @@ from lab.runner.cells import make_cells
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import count_parallel_nodes, find_reusable
+from lab.runner.schedule import count_parallel_nodes, find_current
 from lab.runner.validation import explain_uncommitted, validate
 from lab.stages import by_name
 
 BUNDLED_NAME = "bundled"
 SURVEY = Path("experiments/survey")
 PlanRun = Callable[[Path, str], tuple[Plan, Lab]]
-"""Plans all stages of the experiment in a folder on a version, as `lab run --missing` does on local nodes."""
+"""Plans all stages of the experiment in a folder on a version, as `lab run` does on local nodes."""
 
 
 class Purpose(Enum):
@@ -72,7 +72,7 @@ class Job:
 
     def list_finished(self) -> list[Reading]:
         """Return the attempts that are current and complete, and that serve its purpose."""
-        return self._select([self.lab.read(attempt) for attempt in find_reusable(self.plan, self.lab)])
+        return self._select(find_current(self.plan, self.lab))
 
     def read_stages(self) -> dict[str, Reading]:
         """Return the finished attempt of each stage, or else the user's current one that is incomplete."""
@@ -111,7 +111,7 @@ class Job:
         """Return the plan of the stages that are not finished, or of which a starved node left values unknown."""
         finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading)}
         stages = tuple(stage for stage in self.plan.stages if stage.name not in finished)
-        return replace(self.plan, stages=stages, only_missing=False)
+        return replace(self.plan, stages=stages)
 
     def estimate_s(self) -> float:
         """Estimate the duration of those stages."""
@@ -198,7 +198,7 @@ def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStore
     if not all(archive.exists() for archive in lab.experiment.images.values()):
         raise _Unsuitable("its images are not built: see its CLAIM.md")
     stages = tuple(stage for stage in plan.stages if stage.name in claimed)
-    plan = replace(plan, stages=stages, reuses_other_releases=False)
+    plan = replace(plan, stages=stages)
     validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)

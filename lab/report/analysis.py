@@ -13,16 +13,20 @@ from typing import NamedTuple
 
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.core import node_scripts
 from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
 from lab.report import article
+from lab.report.reruns import advise_rerun
 from lab.report.selection import Group, StageTable
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
 from lab.results.choice import get_sort_key
+from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import Reading
+from lab.results.standing import State
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -47,6 +51,7 @@ class Remark(NamedTuple):
 class EffectRow:
     """An effect's text for each cell, and whether it is good (None if neutral)."""
 
+    claim: Claim
     label: str
     stage: str
     texts: Sequence[tuple[str, bool | None]]
@@ -253,29 +258,25 @@ class Analysis:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
         sentences += self.group.describe_other_setup()
-        command = _format_run_command(self.group.cells, self.group.comparisons)
-        sentences.append(f"To join them, run `{command}` with your usual options.")
+        sentences.append(f"To join them, {advise_rerun(self.group.attempts)}")
         return " ".join(sentences)
 
+    def list_unfinished(self) -> list[Reading]:
+        """Return the changed and the failed attempts, with those that only their release sets apart from these."""
+        groups = [group for group in (self.group, *self.others) if group.origin == self.group.origin]
+        return [attempt for group in groups for attempt in group.select_attempts(State.CHANGED, State.FAILED)]
+
     def suggest_missing(self) -> str:
-        """Return a sentence with the command that measures the incomplete stages; empty if there are none."""
-        incomplete = [attempt for attempt in self.group.attempts if not attempt.is_complete]
-        if not incomplete or self.group.is_superseded:
+        """Return a sentence with the command that measures the changed and failed stages; empty if there are none."""
+        unfinished = self.list_unfinished()
+        if not unfinished or self.group.is_superseded:
             return ""
-        cells = [cell for cell in self.group.cells if any(attempt.cell == cell for attempt in incomplete)]
-        command = self._format_command(cells, (attempt.stage for attempt in incomplete))
-        return f"To measure what is missing, run `{command} --missing` with your usual options."
+        return f"To measure what is missing, {advise_rerun(unfinished, '--missing')}"
 
     def suggest_measuring_alone(self, cells: Sequence[Cell], stage: str) -> str:
         """Return a sentence with the command that measures a stage on one node at a time."""
-        command = self._format_command(cells, [stage])
-        return f"To measure one node at a time, run `{command} --parallel 1` with your usual options."
-
-    def _format_command(self, cells: Sequence[Cell], stages: Iterable[str]) -> str:
-        command = _format_run_command(cells, stages)
-        if provider := self.group.facts.get("provider"):
-            command += f" --provider {provider}"
-        return command
+        attempts = [attempt for attempt in self.group.comparisons[stage].attempts if attempt.cell in cells]
+        return f"To measure one node at a time, {advise_rerun(attempts, '--parallel', '1')}"
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""
@@ -314,7 +315,7 @@ class Analysis:
         if not any(cell.name in views for cell in cells):
             return None
         texts = [evaluate_effect(claim, cell, views.get(cell.name)) for cell in cells]
-        return EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts)
+        return EffectRow(claim=claim, label=claim.effect.label, stage=claim.stage, texts=texts)
 
     def index_attempts(self, stage: str) -> dict[str, Reading]:
         """Return the attempts of a stage by cell name, with those of the reference that may stand beside them."""
@@ -385,20 +386,6 @@ class Analysis:
         return f"{subject} {when} on {provider} nodes ({_describe_node(self.group.facts)})"
 
 
-def _format_run_command(cells: Sequence[Cell], stages: Iterable[str]) -> str:
-    words = ["lab", "run"]
-    distro = cells[0].distro
-    if distro != "upstream":
-        words += ["--distro", distro]
-    if versions := [cell.version for cell in cells if not cell.changes]:
-        words += ["--versions", ",".join(versions)]
-    for cell in cells:
-        if cell.changes:
-            words += ["--gate-leg", cell.leg]
-    words += ["--stages", ",".join(dict.fromkeys(stages))]
-    return " ".join(words)
-
-
 def _format_day(iso_date: str) -> str:
     day = date.fromisoformat(iso_date)
     return f"{day.day} {day:%B %Y}"
@@ -448,6 +435,8 @@ def build_analyses(
 
 
 def _format_input(name: str) -> str:
+    if name.startswith(node_scripts.PREFIX):
+        return f"`{name_inputs([name])}`"
     key = name.removeprefix("manifest/").replace("/", ".", 1)
     return f"`{key}`"
 
@@ -494,12 +483,3 @@ def format_first_sentence(text: str) -> str:
 def format_answer(analysis: Analysis) -> str:
     """Return the first sentence of the title, as plain text."""
     return format_first_sentence(analysis.title())
-
-
-def format_conclusion(analysis: Analysis) -> str:
-    """Summarise the analysis in one or two plain-text sentences."""
-    answer = format_answer(analysis)
-    counts = f"{analysis.count()}."
-    if answer == counts:
-        return answer
-    return f"{answer} {counts}"

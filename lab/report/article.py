@@ -55,6 +55,11 @@ def _applies(name: str, cell: Cell) -> bool:
     return any(claim.id == name and applies(claim, cell) for claim in _read_bundled_claims())
 
 
+def is_bundled_text(claims_text: str) -> bool:
+    """Return whether this is the text of the bundled CLAIM.md."""
+    return claims_text == read_text(BUNDLED / "CLAIM.md")
+
+
 def get_subject(claims: Sequence[Claim]) -> str:
     """Return the YAML that the claims are about, or an empty string if they are not those of the article."""
     is_article = any(_is_bundled(claim, EMPTY_BLOCK_CLAIM) for claim in claims)

@@ -33,21 +33,14 @@ def describe_for_report(analysis: Analysis) -> str:
     # The reference leaves out what the user has measured, and must not answer for what the user has not.
     if analysis.supplements_own_results:
         return ""
-    sentences = list_sentences(analysis, scope="here")
+    sentences = list_sentences(analysis)
     if not sentences:
         return ""
     answer, *others = sentences
     return " ".join([f"**{answer}**", *others, *_list_misses(analysis), f"The article is *{article.TITLE}*."])
 
 
-def describe_for_run(analysis: Analysis) -> str:
-    """Return the closing line of a run, or an empty string. What ``--missing`` took from the reference has none."""
-    if analysis.group.is_reference:
-        return ""
-    return " ".join(list_sentences(analysis, scope="in this run"))
-
-
-def list_sentences(analysis: Analysis, *, scope: str) -> list[str]:
+def list_sentences(analysis: Analysis) -> list[str]:
     """Return the answer, the worst news first, and then what it leaves open.
 
     Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
@@ -60,7 +53,8 @@ def list_sentences(analysis: Analysis, *, scope: str) -> list[str]:
     falsified = _select(results, Verdict.FALSIFIED)
     reproduced = _select(with_bug, *PASSING)
     fixed = _select(with_fix, *PASSING)
-    sentences = _state_answer(falsified, reproduced) if with_bug or falsified or not fixed else []
+    measured = len(falsified.keys() | {result.topic for result in with_bug})
+    sentences = _state_answer(falsified, reproduced, measured) if with_bug or falsified or not fixed else []
     if fixed:
         owner = "Its" if sentences else "The article's"
         sentences.append(f"{owner} results with the fix were reproduced{_locate(fixed)}.")
@@ -68,7 +62,7 @@ def list_sentences(analysis: Analysis, *, scope: str) -> list[str]:
         sentences.append(f"Unknown: {_name(unknown)}.")
     if edited := _select(results, None):
         sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
-    return sentences + _list_unmeasured(results, scope)
+    return sentences + _list_unmeasured(results)
 
 
 def _list_results(analysis: Analysis) -> list[Result]:
@@ -97,23 +91,30 @@ def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByTopi
     return group_pairs((result.topic, result.cell) for result in results if result.verdict in verdicts)
 
 
-def _state_answer(falsified: CellsByTopic, reproduced: CellsByTopic) -> list[str]:
+def _state_answer(falsified: CellsByTopic, reproduced: CellsByTopic, measured: int) -> list[str]:
     if falsified:
-        sentences = [f"{_count(falsified)} not reproduced{_locate(falsified)}."]
+        sentences = [f"{_count(falsified, measured)} not reproduced{_locate(falsified)}."]
         if reproduced:
             sentences.append(f"Reproduced: {_name(reproduced)}.")
         return sentences
     if reproduced:
-        return [f"{_count(reproduced)} reproduced{_locate(reproduced)}."]
+        return [f"{_count(reproduced, measured)} reproduced{_locate(reproduced)}."]
     return ["These results cannot tell whether the article's five findings hold."]
 
 
-def _count(cells_by_topic: CellsByTopic) -> str:
+def _count(cells_by_topic: CellsByTopic, measured: int) -> str:
+    """Begin a sentence about some of the findings that were measured. The others are neither reproduced nor lost."""
     number = len(cells_by_topic)
+    verb = "was" if number == 1 else "were"
     if number == len(article.FINDINGS):
         return "All five findings of the article were"
-    verb = "was" if number == 1 else "were"
-    return f"{number} of the article's five findings {verb}"
+    if measured == len(article.FINDINGS):
+        return f"{number} of the article's five findings {verb}"
+    if measured == 1:
+        return "The one measured finding of the article was"
+    if number == measured:
+        return f"The {measured} measured findings of the article were"
+    return f"{number} of the {measured} measured findings of the article {verb}"
 
 
 def _locate(cells_by_topic: CellsByTopic) -> str:
@@ -133,17 +134,17 @@ def _name_versions(cells: Sequence[Cell]) -> str:
     return join_with_and([name_in_sentence(cell) for cell in cells])
 
 
-def _list_unmeasured(results: Sequence[Result], scope: str) -> list[str]:
-    topics = [finding.topic for finding in article.FINDINGS]
+def _list_unmeasured(results: Sequence[Result]) -> list[str]:
+    stages = {finding.topic: finding.stage for finding in article.FINDINGS}
     measured = {result.topic for result in results}
     with_bug = {result.topic for result in results if article.has_bug(result.cell)}
     sentences = []
     if not with_bug:
-        sentences.append(f"No version with the bug was measured {scope}.")
-    elif only_fixed := [topic for topic in topics if topic in measured - with_bug]:
-        sentences.append(f"Not measured {scope} on a version with the bug: {join_with_and(only_fixed)}.")
-    if missing := [topic for topic in topics if topic not in measured]:
-        sentences.append(f"Not measured {scope}: {join_with_and(missing)}.")
+        sentences.append("No version with the bug was measured.")
+    elif only_fixed := [stage for topic, stage in stages.items() if topic in measured - with_bug]:
+        sentences.append(f"Not measured on a version with the bug: `--stage {','.join(only_fixed)}`.")
+    if missing := [stage for topic, stage in stages.items() if topic not in measured]:
+        sentences.append(f"Not measured: `--stage {','.join(missing)}`.")
     return sentences
 
 

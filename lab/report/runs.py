@@ -13,10 +13,7 @@ from lab.results.reading import Reading
 
 def describe_origin(analysis: Analysis, selection: Selection) -> list[str]:
     """Return the sentences that say where the first results of a report are from."""
-    sentences = [analysis.describe_run(), *_describe_newest_run(analysis, selection)]
-    if set_aside := selection.describe_set_aside():
-        sentences.append(set_aside)
-    return sentences
+    return [analysis.describe_run(), *_describe_newest_run(analysis, selection), *selection.describe_omissions()]
 
 
 def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
@@ -33,6 +30,8 @@ def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
         if not analysis.group.is_reference:
             sentences.append("All results here are from earlier runs")
         subject = "The newest valid run"
+    elif newest is not None and newest.run_id != newest_valid.run_id:
+        subject = "The newest run in these tables"
     if len(own) < len(attempts) and not analysis.group.is_reference:
         sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, analysis)}")
         sentences.append("The rest is from earlier runs on the same kind of node")

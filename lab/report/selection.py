@@ -17,6 +17,7 @@ from lab.results.choice import (
     Facts,
     choose,
     format_attempt,
+    get_choice_key,
     get_facts,
     get_position,
     get_sort_key,
@@ -24,10 +25,11 @@ from lab.results.choice import (
     require_same_inputs,
 )
 from lab.results.identity import node_setup
-from lab.results.identity.compare import Identity
+from lab.results.identity.compare import Identity, name_inputs
 from lab.results.identity.revisions import RevisionChange, mark_changes
-from lab.results.identity.stored import identify, list_changes
+from lab.results.identity.stored import identify
 from lab.results.reading import Reading
+from lab.results.standing import Standing, State, assess
 from lab.results.store import QUICK_RUN, Attempt
 
 
@@ -36,8 +38,7 @@ class StageTable:
     """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
 
     attempts: tuple[Reading, ...]
-    changes: tuple[str, ...] = ()
-    """The inputs that were edited since the measurement."""
+    standings: tuple[Standing, ...] = ()
     identities: Mapping[str, Identity]
     """By cell name."""
 
@@ -54,6 +55,15 @@ class StageTable:
     def stage(self) -> str:
         """Name of the stage."""
         return self.attempts[0].stage
+
+    @property
+    def changes(self) -> tuple[str, ...]:
+        """The inputs that were edited since the measurement."""
+        return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
+
+    def select_attempts(self, *states: State) -> list[Reading]:
+        """Return the attempts that are in one of these states."""
+        return [standing.attempt for standing in self.standings if standing.attempt and standing.state in states]
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
@@ -145,6 +155,10 @@ class Group:
             attempts.extend(comparison.attempts)
         return attempts
 
+    def select_attempts(self, *states: State) -> list[Reading]:
+        """Return the attempts of all stages that are in one of these states."""
+        return [attempt for table in self.comparisons.values() for attempt in table.select_attempts(*states)]
+
     @property
     def cells(self) -> list[Cell]:
         """The cells, sorted by version."""
@@ -179,6 +193,25 @@ class Selection:
             names += invalid
         return names
 
+    def find_previous(self, attempt: Reading) -> Reading | None:
+        """Return the user's newest attempt that this one has replaced."""
+        key = get_choice_key(attempt)
+        earlier = [other for other in self.replaced if not other.is_reference and get_choice_key(other) == key]
+        return min(earlier, key=rank, default=None)
+
+    def describe_omissions(self) -> list[str]:
+        """Return sentences about the attempts that no table shows because of their inputs."""
+        return [text for text in (self._describe_undone(), self.describe_set_aside()) if text]
+
+    def _describe_undone(self) -> str:
+        shown = {get_choice_key(attempt): attempt for attempt in self.attempts}
+        newer = [other for other in self.replaced if rank(other) < rank(shown.get(get_choice_key(other), other))]
+        if not newer:
+            return ""
+        stages = ", ".join(dict.fromkeys(attempt.stage for attempt in newer))
+        attempts = count(len(newer), "newer attempt")
+        return f"Earlier results of {stages} fit today's files, so they replace {attempts} with other inputs."
+
     def describe_set_aside(self) -> str:
         """Return a sentence about the attempts of the reference that have other inputs, or an empty string."""
         if not self.set_aside:
@@ -186,7 +219,7 @@ class Selection:
         inputs: set[str] = set()
         for _, names in self.set_aside:
             inputs.update(names)
-        first, *others = sorted(inputs)
+        first, *others = sorted({name_inputs([name]) for name in inputs})
         named = f"{first} and {len(others)} more" if others else first
         return f"Set aside: {count(len(self.set_aside), 'attempt')} of the reference with other inputs ({named})."
 
@@ -234,7 +267,7 @@ def _list_attempts(groups: Iterable[Group]) -> list[Reading]:
 
 
 def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> list[StageTable]:
-    """Return the tables of one stage: the newest first, but those that missed a change last."""
+    """Return the tables of one stage: the newest first, but those of other releases last."""
     identities = {attempt.cell.name: identify(attempt, experiment) for attempt in attempts}
     by_key: dict[tuple[str, Facts], list[Reading]] = {}
     for attempt in attempts:
@@ -242,13 +275,15 @@ def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> li
         by_key.setdefault(key, []).append(attempt)
     tables = []
     for members in by_key.values():
-        edited: list[str] = []
-        for attempt in members:
-            edited.extend(list_changes(attempt, experiment))
-        changes = tuple(dict.fromkeys(edited))
-        own = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
-        tables.append(StageTable(attempts=tuple(members), changes=changes, identities=own))
-    return sorted(tables, key=lambda table: (bool(table.missed_changes), min(map(rank, table.attempts))))
+        standings = tuple(assess(attempt.cell, attempt.stage, attempt, experiment) for attempt in members)
+        by_cell = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
+        tables.append(StageTable(attempts=tuple(members), standings=standings, identities=by_cell))
+    return sorted(tables, key=_rank_table)
+
+
+def _rank_table(table: StageTable) -> tuple[object, ...]:
+    is_of_other_release = bool(table.select_attempts(State.OTHER_RELEASE))
+    return bool(table.missed_changes), is_of_other_release, min(map(rank, table.attempts))
 
 
 def _get_table_key(identity: Identity) -> tuple[str, Facts]:

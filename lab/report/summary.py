@@ -185,12 +185,10 @@ def list_failures(analysis: Analysis) -> list[str]:
             lines.append(_add_label(remark.verdict, remark.text))
     for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
+    for text in (*analysis.warnings, *analysis.list_changes()):
+        lines.append(f"⚠️ {text}.")
     if suggestion := analysis.suggest_missing():
         lines.append(suggestion)
-    for text in analysis.warnings:
-        lines.append(f"⚠️ {text}")
-    for text in analysis.list_changes():
-        lines.append(f"⚠️ {text}. Measure again with `lab run --missing`")
     return lines
 
 
@@ -451,6 +449,8 @@ def _explain_replacement(old: Reading, new: Reading) -> str:
         return "a copy of another attempt"
     if old.is_reference and not new.is_reference:
         return "replaced by your attempt"
+    if old.started_unix > new.started_unix:
+        return "replaced by an earlier attempt that fits today's files"
     return "replaced by a newer attempt"
 
 

@@ -1,7 +1,8 @@
-"""Build the result tables printed at the end of a run, including a quick run."""
+"""Build the result tables that `lab summary` and every run print, including a quick run."""
 
 from __future__ import annotations
 
+import math
 from itertools import product
 
 from rich.cells import cell_len
@@ -11,12 +12,15 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import SIGNS, WORST_FIRST, Analysis
 from lab.report.grids import Grid, split
+from lab.report.news import News
 from lab.report.pivot import build_grids
 from lab.report.versions import explain_gates, join_names, name_exactly
 
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
 MIN_COLUMN = 12
+MIN_VERSIONS = 3
+"""So many stay side by side, even if their values must be wrapped."""
 EFFECTS_TITLE = "What happens"
 SAME_CAUSE = ": the same cause as above"
 
@@ -24,15 +28,32 @@ TextTable = tuple[list[str], list[list[str]]]
 """The header and the rows."""
 
 
-def build_effects_table(analysis: Analysis) -> TextTable:
-    """Return header and rows. If the values leave little room for a label, put it on its own line above them."""
+def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
+    """Return the effects in one table, or in as few as fit the terminal."""
     cells = analysis.group.cells
     labels = []
     values = []
     for effect in analysis.effects(cells):
-        labels.append(strip_markup(effect.label))
-        values.append([SIGNS[good] + text for text, good in effect.texts])
+        label = strip_markup(effect.label)
+        is_outdated = analysis.group.comparisons[effect.stage].changes
+        labels.append(f"{label} (outdated)" if is_outdated else label)
+        attempts = analysis.index_attempts(effect.stage)
+        texts = []
+        for cell, (text, good) in zip(cells, effect.texts, strict=True):
+            annotation = news.annotate(analysis, effect.claim, attempts.get(cell.name))
+            texts.append(f"{SIGNS[good]}{text}{annotation}")
+        values.append(texts)
     versions = [name_exactly(cell) for cell in cells]
+    for number in range(1, len(cells) + 1):
+        step = math.ceil(len(cells) / number)
+        parts = [[row[start : start + step] for row in (versions, *values)] for start in range(0, len(cells), step)]
+        if step <= MIN_VERSIONS or all(cell_len(align(part)[0]) <= WIDTH for part in parts):
+            break
+    return [_lay_out_effects(labels, part[0], part[1:]) for part in parts]
+
+
+def _lay_out_effects(labels: list[str], versions: list[str], values: list[list[str]]) -> TextTable:
+    """If the values leave little room for a label, put it on its own line above them."""
     header, *lines = align([versions, *values])
     if labels and WIDTH // 2 < cell_len(header) <= WIDTH:
         stacked = [[f"{label}\n{line}"] for label, line in zip(labels, lines, strict=True)]

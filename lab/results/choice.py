@@ -1,7 +1,9 @@
 """Choose the attempts that count as the current result. Every command that shows or reuses results asks :func:`choose`.
 
-Each stage of a cell in an environment gets the user's newest valid attempt, and one of the reference only
-if the user has none. For example, after ``lab run --versions v1.37.1 --reps 1`` in a fresh clone:
+Each stage of a cell in an environment gets the user's newest valid attempt that fits today's files, else the user's
+newest valid one, else one of the reference. So undoing an edit brings back the earlier results.
+
+For example, after ``lab run --versions v1.37.1 --reps 1`` in a fresh clone:
 
 * The stages of v1.37.1 on that kind of node get the user's attempts.
 * The reference keeps its other cells of the ``class`` stage, which has no repetitions.
@@ -19,7 +21,7 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
-from lab.results.identity.compare import compare
+from lab.results.identity.compare import compare, name_inputs
 from lab.results.identity.stored import identify, list_changes
 from lab.results.store import Attempt
 
@@ -39,7 +41,7 @@ class MixedInputsError(ResultsError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choice(Generic[Stored]):
-    """Every attempt is in one of these. ``chosen`` is in the order of :func:`rank`.
+    """Every attempt is in one of the first four fields. ``chosen`` is in the order of :func:`rank`.
 
     ``set_aside`` has attempts of the reference, with the inputs in which they differ from the user's.
     """
@@ -48,28 +50,58 @@ class Choice(Generic[Stored]):
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
     invalid: tuple[Stored, ...]
+    held_back: tuple[Stored, ...] = ()
+    """Replaced attempts that fit today's files. They return when the other cells of their table fit them too."""
 
 
 def choose(attempts: Iterable[Stored], experiment: Experiment) -> Choice[Stored]:
     """Choose an attempt per choice key. The user's may have different inputs; see :func:`require_same_inputs`."""
-    by_key: dict[tuple[Facts, str, str], Stored] = {}
-    replaced = []
+    valid = []
     invalid = []
     for attempt in sorted(attempts, key=rank):
         if attempt.quick or not attempt.is_counted:
             invalid.append(attempt)
-        elif get_choice_key(attempt) in by_key:
-            replaced.append(attempt)
         else:
-            by_key[get_choice_key(attempt)] = attempt
+            valid.append(attempt)
+    winners: set[int] = set()
+    held_back: list[Stored] = []
+    for table in group_pairs((_get_table_key(attempt), attempt) for attempt in valid).values():
+        by_cell = group_pairs((attempt.cell.name, attempt) for attempt in table)
+        newest = [candidates[0] for candidates in by_cell.values()]
+        best = [_prefer_fitting(candidates, experiment) for candidates in by_cell.values()]
+        older = [attempt for attempt in best if attempt not in newest]
+        # Undoing an edit must not turn a table that opens into a refusal.
+        if older and _is_mixed(best, experiment) and not _is_mixed(newest, experiment):
+            held_back += older
+            best = newest
+        winners.update(map(id, best))
     chosen: list[Stored] = []
+    replaced = []
     set_aside = []
-    for attempt in by_key.values():
-        if attempt.is_reference and (inputs := _list_other_inputs(attempt, chosen, experiment)):
+    for attempt in valid:
+        if id(attempt) not in winners:
+            replaced.append(attempt)
+        elif attempt.is_reference and (inputs := _list_other_inputs(attempt, chosen, experiment)):
             set_aside.append((attempt, inputs))
         else:
             chosen.append(attempt)
-    return Choice(chosen=tuple(chosen), replaced=tuple(replaced), set_aside=tuple(set_aside), invalid=tuple(invalid))
+    return Choice(
+        chosen=tuple(chosen),
+        replaced=tuple(replaced),
+        set_aside=tuple(set_aside),
+        invalid=tuple(invalid),
+        held_back=tuple(held_back),
+    )
+
+
+def _prefer_fitting(ranked: Sequence[Stored], experiment: Experiment) -> Stored:
+    """Return the user's first attempt that fits today's files, or else the first of all."""
+    fitting = (attempt for attempt in ranked if not attempt.is_reference and not list_changes(attempt, experiment))
+    return next(fitting, ranked[0])
+
+
+def _is_mixed(attempts: Sequence[Attempt], experiment: Experiment) -> bool:
+    return bool(explain_other_inputs([attempt for attempt in attempts if not attempt.is_reference], experiment))
 
 
 def rank(attempt: Attempt) -> tuple[bool, float, int]:
@@ -135,7 +167,7 @@ def _explain_table(attempts: Sequence[Attempt], experiment: Experiment) -> list[
     for attempt in attempts:
         difference = compare(identities[attempt.cell.name], identities[newest.cell.name])
         if difference.inputs:
-            names = ", ".join(difference.inputs)
+            names = name_inputs(difference.inputs)
             lines.append(format_detail(f"{format_attempt(attempt)} differs from {format_attempt(newest)} in {names}"))
     if not lines:
         return []

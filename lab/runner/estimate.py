@@ -11,7 +11,7 @@ from lab.core.model import Cell, UsageError, sha256_json
 from lab.kubernetes import distro
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import select_pending, split_into_batches
+from lab.runner.schedule import split_into_batches
 
 LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
 REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}
@@ -63,9 +63,7 @@ def estimate_duration(plan: Plan, lab: Lab) -> float:
 
 def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
     """Estimate the seconds of each phase of a cell: as in the last such run on this machine, else a default."""
-    stages = select_pending(cell, plan, lab)
-    if not stages:
-        return {}
+    stages = plan.select_stages(cell)
     previous: dict[str, float] = {}
     wanted = {
         "options": asdict(plan.options),

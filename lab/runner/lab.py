@@ -12,7 +12,7 @@ from lab.core.progress import Display
 from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.images.cache import Image
-from lab.kubernetes import Kubernetes, distro
+from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
 from lab.results.cached import CachedStore
@@ -55,15 +55,14 @@ class Lab:
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""
-        replacements = distro(cell.distro).script_replacements
-        stamp = stage.stamp(self.experiment, self.scripts, options, replacements)
+        stamp = stage.stamp(self.experiment, self.scripts, options, cell.distro)
         digests = {f"image/{image.reference}": image.digest for image in self.fetch_images()}
         return Stamp(inputs={**stamp.inputs, **digests})
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
         """Return the identity of the attempt that a stage would store."""
         stamp = self.compute_stamp(stage, cell, options)
-        identity = identify_plan(stamp, self.provider.describe_node())
+        identity = identify_plan(stamp, self.provider.describe_node(), self.experiment.edited_scripts)
         return replace(identity, setup=self._describe_setup())
 
     def _describe_setup(self) -> dict[str, str]:

@@ -23,7 +23,6 @@ from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import select_pending
 
 SPARE_S = 3600.0
 """The grace period before `lab gc` considers a node leaked."""
@@ -36,10 +35,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
 
     A failed stage becomes an attempt with UNKNOWN verdicts, and the next stage runs. A faulty node ends its cell.
     """
-    stages = select_pending(cell, plan, lab)
-    if not stages:
-        lab.log(f"{cell.label}: nothing is missing")
-        return
+    stages = plan.select_stages(cell)
     run = CellRun(cell, stages, plan, lab)
     with _create_and_delete_node(run) as node:
         try:

@@ -20,7 +20,6 @@ from lab.results.store import Store
 from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import select_pending
 from lab.stages.common.contract import Stage
 
 
@@ -54,10 +53,9 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
     with cluster as client:
         cells_by_task = {}
         for cell in plan.cells:
-            if stages := select_pending(cell, plan, lab):
-                args = build_args(cell, plan, stages)
-                task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
-                cells_by_task[task] = cell
+            args = build_args(cell, plan, plan.select_stages(cell))
+            task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
+            cells_by_task[task] = cell
         for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
             codes.append(_receive_results(task, cells_by_task[task], plan, lab))
     return combine_exit_codes(codes)

@@ -23,13 +23,16 @@ class Plan:
     options: Options
     seed: int
     keep: str = "never"
-    only_missing: bool = False
-    reuses_other_releases: bool = True
-    """Whether ``only_missing`` accepts attempts that this release of the lab would measure differently."""
+    reused: frozenset[tuple[Cell, str]] = frozenset()
+    """The stages that a cell skips, because a stored attempt stands for them."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
     kept_images: Mapping[Reference, Path] = field(default_factory=dict)
     """Archives to load for the user's work in a kept cluster. No stamp covers them."""
+
+    def select_stages(self, cell: Cell) -> tuple[Stage, ...]:
+        """Return the stages to measure in a cell."""
+        return tuple(stage for stage in self.stages if (cell, stage.name) not in self.reused)
 
 
 def new_run_id() -> str:

@@ -13,9 +13,10 @@ from dataclasses import replace
 from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
 from lab.results.choice import choose
-from lab.results.identity import revisions
-from lab.results.identity.compare import IdentityDifference, compare
+from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
+from lab.results.reading import Reading
+from lab.results.standing import Standing, State, assess
 from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.lab import Lab
@@ -26,63 +27,53 @@ LOWEST_LIMIT = 3
 """The droplet limit that is assumed if the token may not read the account."""
 
 
-def compare_chosen(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> list[tuple[Attempt, IdentityDifference]]:
-    """Compare a planned attempt with the one that the summary shows for every cell in the same environment."""
-    chosen = choose(lab.store.attempts(stage=stage.name), lab.experiment).chosen
-    same_distro = [attempt for attempt in chosen if attempt.cell.distro == cell.distro]
-    if not same_distro:
-        return []
-    planned = lab.identify_plan(stage, cell, plan.options)
-    by_cell: dict[Cell, tuple[Attempt, IdentityDifference]] = {}
-    for attempt in same_distro:
-        difference = compare(identify(attempt, lab.experiment), planned)
-        if not difference.environment:
-            by_cell.setdefault(attempt.cell, (attempt, difference))
-    return list(by_cell.values())
-
-
-def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Attempt | None:
-    """With ``--missing``, return the chosen attempt on such a node, if it is current and complete."""
-    if not plan.only_missing:
-        return None
-    for attempt, difference in compare_chosen(cell, stage, plan, lab):
-        if attempt.cell.name != cell.name:
+def assess_stage(stage: Stage, plan: Plan, lab: Lab, *, with_reference: bool = False) -> dict[Cell, Standing]:
+    """Say where a stage stands in the cells of a plan, and in all others that were measured on its kind of node."""
+    choice = choose(lab.store.attempts(stage=stage.name), lab.experiment)
+    standings: dict[Cell, Standing] = {}
+    for attempt in (*choice.held_back, *choice.chosen):
+        cell = attempt.cell
+        if cell in standings or cell.distro != plan.cells[0].distro:
             continue
-        if difference.release and not plan.reuses_other_releases:
+        if attempt.is_reference and not with_reference:
             continue
-        if difference.inputs or difference.setup:
-            continue
-        if revisions.find_revision(attempt) > revisions.CURRENT:
-            continue
-        if lab.read(attempt).is_complete:
-            return attempt
-    return None
+        planned = lab.identify_plan(stage, cell, plan.options)
+        if not compare(identify(attempt, lab.experiment), planned).environment:
+            standings[cell] = assess(cell, stage.name, lab.read(attempt), lab.experiment, planned)
+    missing = {cell: assess(cell, stage.name, None, lab.experiment) for cell in plan.cells}
+    return missing | standings
 
 
-def select_pending(cell: Cell, plan: Plan, lab: Lab) -> tuple[Stage, ...]:
-    """Return the stages that have no reusable attempt."""
-    return tuple(stage for stage in plan.stages if find_reusable_attempt(cell, stage, plan, lab) is None)
+def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[Standing]:
+    """Say where each stage of each cell of a plan stands."""
+    stages = [assess_stage(stage, plan, lab, with_reference=with_reference) for stage in plan.stages]
+    return [by_cell[cell] for cell in plan.cells for by_cell in stages]
 
 
-def find_reusable(plan: Plan, lab: Lab) -> list[Attempt]:
-    """Return the stored attempts that ``--missing`` uses instead of measuring again."""
-    attempts = []
-    for cell in plan.cells:
-        for stage in plan.stages:
-            attempt = find_reusable_attempt(cell, stage, plan, lab)
-            if attempt is not None:
-                attempts.append(attempt)
-    return attempts
+def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
+    """Return the attempts that `lab run --missing` uses instead of measuring again."""
+    return [standing.attempt for standing in standings if standing.attempt and standing.is_reusable]
+
+
+def find_current(plan: Plan, lab: Lab) -> list[Reading]:
+    """Return the attempts that a comparison of versions can reuse, which may be those of the reference.
+
+    Those of another release do not count, because a change in the lab would pass for a change in Kubernetes.
+    """
+    standings = assess_plan(plan, lab, with_reference=True)
+    return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
 
 
 def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
-    """Return the plan without the cells that need no node."""
-    done = {(attempt.cell.name, attempt.stage) for attempt in reused}
-    cells = []
-    for cell in plan.cells:
-        if any((cell.name, stage.name) not in done for stage in plan.stages):
-            cells.append(cell)
-    return replace(plan, cells=tuple(cells))
+    """Return the plan without the stages for which these attempts stand."""
+    return _drop_idle(replace(plan, reused=frozenset((attempt.cell, attempt.stage) for attempt in reused)))
+
+
+def _drop_idle(plan: Plan) -> Plan:
+    """Remove the cells that need no node, and the stages that no cell needs."""
+    cells = tuple(cell for cell in plan.cells if plan.select_stages(cell))
+    needed = {stage.name for cell in cells for stage in plan.select_stages(cell)}
+    return replace(plan, cells=cells, stages=tuple(stage for stage in plan.stages if stage.name in needed))
 
 
 def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
@@ -135,4 +126,4 @@ def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
     others = tuple(stage for stage in plan.stages if not stage.quiet)
     shared = replace(plan, stages=others, parallel=parallel, cpu_sets=())
     exclusive = replace(plan, stages=quiet, parallel=len(plan.cpu_sets) or 1)
-    return [batch for batch in (shared, exclusive) if batch.stages]
+    return [_drop_idle(batch) for batch in (shared, exclusive) if batch.stages]

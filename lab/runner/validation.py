@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
+from lab.core import node_scripts
 from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
 from lab.experiment import Experiment, isolation
@@ -15,10 +16,11 @@ from lab.kubernetes.locked_gates import check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.results.choice import MESSAGE_COLUMNS
+from lab.results.identity.compare import name_inputs
 from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import compare_chosen
+from lab.runner.schedule import assess_stage
 from lab.stages import by_name
 from lab.stages.common import inside
 from lab.stages.common.contract import Setup
@@ -140,6 +142,7 @@ def prepare_images(plan: Plan, lab: Lab) -> None:
 def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     """List what the user should know before a node boots."""
     warnings = [*lab.experiment.warnings, *lab.claims.warnings]
+    warnings += node_scripts.list_warnings(lab.experiment.results.parent)
     warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():
@@ -156,19 +159,19 @@ def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
     warnings = []
     for stage in plan.stages:
         try:
-            chosen = compare_chosen(plan.cells[0], stage, plan, lab)
+            standings = assess_stage(stage, plan, lab)
         except ResultsError as error:
             return [f"the summary will refuse the results with exit code 4: {error}"]
         cells = []
         inputs: set[str] = set()
-        for attempt, difference in chosen:
-            if difference.inputs and not attempt.is_reference and attempt.cell not in plan.cells:
-                cells.append(attempt.cell.label)
-                inputs.update(difference.inputs)
+        for cell, standing in standings.items():
+            if standing.changes and cell not in plan.cells:
+                cells.append(cell.label)
+                inputs.update(standing.changes)
         if cells:
-            names = sorted(inputs)
+            names = name_inputs(sorted(inputs))
             text = (
-                f"stage {stage.name} was measured on {', '.join(cells)} with other inputs ({', '.join(names)}), so the "
+                f"stage {stage.name} was measured on {', '.join(cells)} with other inputs ({names}), so the "
                 "summary will refuse the results with exit code 4; add those versions to this run, or use --results"
             )
             warnings.append("\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: "))))

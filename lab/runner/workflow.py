@@ -94,7 +94,7 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
 
 def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
     """Return the job that runs once per cell. ``argument`` names the experiment, after a space."""
-    cells = [shlex.join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
+    cells = [shlex.join(build_args(cell, plan, plan.select_stages(cell))) for cell in plan.cells]
     index = "${{ strategy.job-index }}"
     return {
         "runs-on": GITHUB_RUNNER,

@@ -21,9 +21,10 @@ from markdown_it import MarkdownIt
 from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
+from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import ci, diff, diff_text, export, page, pictures, summary, terminal
-from lab.report.analysis import Analysis, build_analyses, format_conclusion, format_versions
+from lab.report.analysis import Analysis, build_analyses, format_versions
 from lab.report.quantities import classify_change
 from lab.report.selection import StageTable
 from lab.report.selection import select as select_for
@@ -239,7 +240,7 @@ def test_no_headline_without_its_evidence(verdict):
     assert "BestEffort" not in analysis.title()
     assert "class-empty-block" in analysis.list_remarks()[0][1]
     assert f"1 {verdict.value.lower()}" in analysis.count()
-    assert f"1 {verdict.value.lower()}" in format_conclusion(analysis)
+    assert f"1 {verdict.value.lower()}" in format_totals(analysis)
 
 
 @pytest.mark.parametrize(

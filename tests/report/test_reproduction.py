@@ -10,7 +10,7 @@ from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import article, page, summary
 from lab.report.analysis import build_analyses
-from lab.report.reproduction import describe_for_report, describe_for_run, list_sentences
+from lab.report.reproduction import describe_for_report, list_sentences
 from lab.report.selection import group_attempts, select
 from lab.results.reading import read_all
 from tests.conftest import ROOT
@@ -23,7 +23,7 @@ FIXED = "v1.37.1"
 FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
 ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
 WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
-WITHOUT_CPU = "the QoS class, the kernel's settings, the quota's answer and the eviction order"
+WITHOUT_CPU = "`--stage class,kernel,quota,eviction`"
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +55,7 @@ def analyse(readings):
 
 def say(readings):
     analyses, _ = analyse(readings)
-    return list_sentences(analyses[0], scope="here")
+    return list_sentences(analyses[0])
 
 
 def test_each_finding_names_bundled_claims_of_its_stage():
@@ -124,22 +124,22 @@ def test_an_edited_claim_reproduces_nothing(reference):
 
 def test_a_single_stage(reference):
     (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
-    assert describe_for_run(analysis) == (
-        "1 of the article's five findings was reproduced: the share of CPU on v1.34.12. "
-        f"Not measured in this run: {WITHOUT_CPU}."
+    assert " ".join(list_sentences(analysis)) == (
+        "The one measured finding of the article was reproduced: the share of CPU on v1.34.12. "
+        f"Not measured: {WITHOUT_CPU}."
     )
 
 
 def test_only_a_fixed_version(reference):
     assert say(measure(reference, FIXED)) == [
         WITH_FIX.replace("Its", "The article's"),
-        "No version with the bug was measured here.",
+        "No version with the bug was measured.",
     ]
 
 
 def test_a_stage_that_only_the_fixed_version_has(reference):
     sentences = say(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
-    assert sentences[-1] == f"Not measured here on a version with the bug: {WITHOUT_CPU}."
+    assert sentences[-1] == f"Not measured on a version with the bug: {WITHOUT_CPU}."
 
 
 def test_a_version_with_the_fix_off_has_the_bug(reference):
@@ -161,13 +161,13 @@ def test_k3s_cells(reference):
 def test_the_reference_never_fills_a_gap(reference):
     (own, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
     assert describe_for_report(own).startswith(
-        "**1 of the article's five findings was reproduced: the share of CPU on v1.34.12.** "
-        f"Not measured here: {WITHOUT_CPU}."
+        "**The one measured finding of the article was reproduced: the share of CPU on v1.34.12.** "
+        f"Not measured: {WITHOUT_CPU}."
     )
-    assert [describe_for_report(other) + describe_for_run(other) for other in others] == [""]
+    assert [describe_for_report(other) for other in others] == [""]
 
 
 def test_a_quick_run_reproduces_nothing(reference):
     readings = [replace(reading, quick=True) for reading in measure(reference, AFFECTED)]
     [analysis] = build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
-    assert describe_for_run(analysis) == ""
+    assert " ".join(list_sentences(analysis)) == ""

@@ -22,7 +22,7 @@ from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import compare_chosen, select_pending
+from lab.runner.schedule import assess_plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.helpers.captures import ROOT, cell_of, load
@@ -78,7 +78,7 @@ def measure(lab, cell=NEW, *, stage=CLASS, inputs=(), raw=(), day=1, **changes):
 
 
 def make_plan(stage, options):
-    return Plan(run_id="run", cells=(NEW,), stages=(stage,), options=options, seed=1, only_missing=True)
+    return Plan(run_id="run", cells=(NEW,), stages=(stage,), options=options, seed=1)
 
 
 # --- stamps
@@ -118,7 +118,8 @@ def test_flags_are_inputs_of_the_stages_that_use_them(make_lab, stage, options, 
     lab = make_lab()
     attempt = measure(lab, stage=stage)
 
-    assert compare_chosen(NEW, stage, make_plan(stage, options), lab) == [(attempt, expected)]
+    (standing,) = assess_plan(make_plan(stage, options), lab)
+    assert (standing.attempt.path, standing.changes) == (attempt.path, expected.inputs)
     assert list_changes(attempt, lab.experiment) == ()
 
 
@@ -452,5 +453,4 @@ def test_only_the_newest_attempt_is_reused_and_only_if_current_and_complete(make
         measure(lab, **{"raw": CAPTURE} | changes)
     plan = make_plan(CLASS, Options())
 
-    assert select_pending(NEW, plan, lab) == (() if is_reused else (CLASS,))
-    assert select_pending(NEW, replace(plan, only_missing=False), lab) == (CLASS,)
+    assert [standing.is_reusable for standing in assess_plan(plan, lab)] == [is_reused]

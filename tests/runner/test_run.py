@@ -47,6 +47,7 @@ from lab.runner.lab import Lab
 from lab.runner.pauses import PauseDetector
 from lab.runner.plan import Plan
 from lab.runner.run import run_batches
+from lab.runner.schedule import assess_plan, drop_measured, list_reusable
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT, cell_of, claims, load
@@ -201,6 +202,10 @@ def run(plan, lab, on_kept=print):
     return run_batches(plan, lab, on_kept)
 
 
+def run_missing(plan, lab):
+    return run(drop_measured(plan, list_reusable(assess_plan(plan, lab))), lab)
+
+
 def verdicts(lab):
     """Outcomes by cell and stage, of the newest attempts."""
     return {
@@ -309,7 +314,7 @@ def test_missing_measures_only_stages_without_results(lab, notes):
 
     def list_events(*stages):
         before = len(notes.read())
-        run(plan(*stages, only_missing=True), lab)
+        run_missing(plan(*stages), lab)
         return notes.read()[before:]
 
     assert list_events(works, fails) == ["made", "gone"]
@@ -320,10 +325,10 @@ def test_missing_measures_only_stages_without_results(lab, notes):
 
 
 def test_missing_repeats_attempts_from_another_kind_of_node(lab, notes):
-    work = plan(replaying("class"), only_missing=True)
-    run(work, lab)
+    work = plan(replaying("class"))
+    run_missing(work, lab)
     lab.provider.engine_name = "kvm"
-    run(work, lab)
+    run_missing(work, lab)
     assert notes.read() == ["made", "gone"] * 2
 
 
@@ -443,7 +448,7 @@ def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
     assert all("paused for 600 s (this machine was suspended" in judgement.reason for judgement in reading.judgements)
     assert json.loads(reading.raw()["pauses.json"])[0]["seconds"] == pytest.approx(600, abs=1)
 
-    run(plan(replaying("class", measures_time=True), replaying("kernel"), only_missing=True), lab)
+    run_missing(plan(replaying("class", measures_time=True), replaying("kernel")), lab)
 
     assert verdicts(lab)[OLD, "class"] == {"HELD"}
     assert len(lab.store.attempts(stage="kernel")) == 1

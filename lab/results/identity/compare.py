@@ -1,8 +1,8 @@
 """Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
 
 Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
-what the lab supplied to the node (:mod:`.node_setup`), or only in the lab's release: its node scripts, its
-constants, how it renders a pod, or what a step does.
+what the lab supplied to the node (:mod:`.node_setup`), or only in the lab's release: the node scripts that it
+ships, its constants, how it renders a pod, or what a step does.
 
 For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
 
@@ -23,6 +23,12 @@ IdentityDifference(inputs=(), environment=('vcpus',), setup=(), release=())
 >>> compare_with({"script/pod_cgroups.py": "1c13"})
 IdentityDifference(inputs=(), environment=(), setup=(), release=('script/pod_cgroups.py',))
 
+If the user has edited that script, it is an input:
+
+>>> edited = identify_plan(Stamp(inputs=inputs | {"script/pod_cgroups.py": "1c13"}), {}, ["pod_cgroups.py"])
+>>> compare(attempt, edited).inputs
+('script/pod_cgroups.py',)
+
 A *setting*, such as the list of a stage's pods, is also an input of the user:
 
 >>> compare_with({"stages/class.pods": ["web", "db"]}).inputs
@@ -41,20 +47,22 @@ that the file is unchanged, so :func:`compare` lists the manifest under ``releas
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.core import node_scripts
 from lab.core.model import Stamp
 from lab.results.identity import node_setup
 from lab.results.identity.node_setup import NodeSetup
 from lab.results.identity.revisions import RevisionChange
 
-RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
+FLAG_BY_INPUT = {"param/order": "--order", "param/pairs": "--reps", "param/repetitions": "--reps"}
+RUN_INPUTS = (*FLAG_BY_INPUT, "image/")
 """Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
 SETTING_PREFIXES = ("stages/", "cases/")
 """Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
-LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
+LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,11 +119,14 @@ def compare(attempt: Identity, other: Identity) -> IdentityDifference:
     )
 
 
-def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identity:
+def identify_plan(
+    stamp: Stamp, environment: Mapping[str, str | None], edited_scripts: Collection[str] = ()
+) -> Identity:
     """Return the identity of an attempt that this release would measure."""
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}
-    inputs = {name: value for name, value in others.items() if _is_user_input(name)}
+    edited = {f"{node_scripts.PREFIX}{name}" for name in edited_scripts}
+    inputs = {name: value for name, value in others.items() if name in edited or _is_user_input(name)}
     return Identity(
         inputs=Stamp(inputs=inputs),
         environment=environment,
@@ -126,3 +137,14 @@ def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identi
 
 def _is_user_input(name: str) -> bool:
     return name.startswith(RUN_INPUTS) or not name.startswith(LAB_INPUTS)
+
+
+def name_inputs(names: Iterable[str]) -> str:
+    """Name inputs of a stamp for the user: a node script by its file, and a parameter by its flag."""
+    texts = []
+    for name in names:
+        if name.startswith(node_scripts.PREFIX):
+            texts.append(f"node-scripts/{name.removeprefix(node_scripts.PREFIX)}")
+        else:
+            texts.append(FLAG_BY_INPUT.get(name, name))
+    return ", ".join(dict.fromkeys(texts))

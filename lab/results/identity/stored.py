@@ -7,16 +7,19 @@ from pathlib import Path
 from yaml import YAMLError
 
 from lab.claims.judge import MALFORMED
-from lab.core.model import LabError, Stamp
+from lab.core.model import JSON, LabError, Stamp
 from lab.experiment import HELPERS, Experiment, upgrade_path
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results.identity import earlier, node_setup, recorded
-from lab.results.identity.compare import RUN_INPUTS, Identity, compare, identify_plan
+from lab.results.identity.compare import RUN_INPUTS, Identity, IdentityDifference, compare, identify_plan
 from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
+from lab.stages.common.contract import Options
 
+EDITED_SCRIPTS = "edited_scripts"
+"""The key in an attempt's ``extra`` of the node scripts that the user had edited. Releases before 0.15 lack it."""
 INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 """What an experiment that `lab plan` rejects can raise when it is used anyway, as for a step's unknown pod."""
 
@@ -38,9 +41,24 @@ def describe_input_error(error: Exception) -> str:
     return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
 
 
+def _identify_stamp(attempt: Attempt) -> Identity:
+    return identify_plan(attempt.stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
+
+
+def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
+    """Return what this release would stamp for an attempt's stage with today's files, without the RUN_INPUTS."""
+    stage = by_name[attempt.stage]
+    key = stage, attempt.cell.distro
+    if key not in experiment.stage_inputs:
+        inputs = stage.stamp(experiment, experiment.scripts, Options(), attempt.cell.distro).inputs
+        experiment.stage_inputs[key] = {name: inputs[name] for name in inputs if not name.startswith(RUN_INPUTS)}
+    # The digest of a program is not cached.
+    return experiment.stage_inputs[key] | stage.hash_inputs(experiment)
+
+
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
     """Return what an attempt itself says about its identity."""
-    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
+    identity = _identify_stamp(attempt)
     empty = Experiment.from_error(folder, error)
     missed_changes = list_missed_changes(attempt, empty)
     # Releases differ in the built-in cases that a stage uses.
@@ -61,9 +79,8 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
 
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
-    stage = by_name[attempt.stage]
-    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
-    current = stage.hash_inputs(experiment)
+    identity = _identify_stamp(attempt)
+    current = _hash_today(attempt, experiment)
     manifests = {}
     for name, digest in current.items():
         if name.removeprefix("manifest/") in experiment.cases:
@@ -87,19 +104,23 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
 
     It is current if there are none, unless its identity has an ``experiment_error``.
     """
+    return compare_with_today(attempt, experiment).inputs
+
+
+def compare_with_today(attempt: Attempt, experiment: Experiment) -> IdentityDifference:
+    """Compare an attempt with what its command would measure today, on the same machine."""
     identity = identify(attempt, experiment)
     if identity.experiment_error:
-        return ()
+        return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs
     inputs = {name: value for name, value in stored.items() if name.startswith(RUN_INPUTS)}
-    stage = by_name[attempt.stage]
-    inputs |= stage.hash_inputs(_restore_path(attempt, experiment))
+    inputs |= _hash_today(attempt, _restore_path(attempt, experiment))
     # The node settings are the size of a local node, but only the minimum for any other.
     is_local = identity.environment.get("provider") == "local"
     size = _describe_node(experiment.node) if is_local else {}
-    difference = compare(identity, identify_plan(Stamp(inputs=inputs), size))
+    difference = compare(identity, identify_plan(Stamp(inputs=inputs), size, experiment.edited_scripts))
     node_settings = [f"node/{name}" for name in difference.environment]
-    return (*difference.inputs, *node_settings)
+    return IdentityDifference(inputs=(*difference.inputs, *node_settings), environment=(), release=difference.release)
 
 
 def _describe_node(node: NodeSettings) -> dict[str, str | None]:

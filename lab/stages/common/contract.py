@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal
 from typing_extensions import TypeVar
 
 from lab.core.model import Cell, Raw, Stamp, sha256_text
+from lab.core.node_scripts import hash_scripts
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages.common.contention import MAX_OTHER_WORK
@@ -126,16 +127,12 @@ class Stage(Generic[ObservationT]):
         experiment: Experiment,
         scripts: Mapping[str, str],
         options: Options,
-        replacements: Mapping[str, Sequence[str]] | None = None,
+        distro: str = "upstream",
     ) -> Stamp:
-        """Return the stamp of the stage's inputs. ``replacements`` maps a script to a distribution's own scripts."""
-        replacements = replacements or {}
-        names: list[str] = []
-        for script in self.scripts:
-            names += replacements.get(script, [script])
-        names += self.extra_scripts(experiment)
+        """Return the stamp of the stage's inputs."""
+        names = [*self.scripts, *self.extra_scripts(experiment)]
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
-        inputs |= {f"script/{name}": sha256_text(scripts[name]) for name in names}
+        inputs |= hash_scripts(names, distro, scripts, experiment.edited_scripts)
         inputs |= {f"param/{name}": value for name, value in self.params(options).items()}
         return Stamp(inputs=inputs | self.hash_inputs(experiment))
 

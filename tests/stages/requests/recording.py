@@ -9,7 +9,6 @@ import pytest
 
 from lab.core.model import Environment, LabError, Stamp
 from lab.experiment import Experiment
-from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
 from lab.results.identity import revisions
 from lab.results.store import Store
@@ -96,7 +95,7 @@ def _compute_stamp(scenario: Scenario, experiment: Experiment) -> Stamp:
     """The installation affects every stage, so its stamp has only the inputs that all stages share."""
 
     def stamp(stage: Stage) -> Stamp:
-        return stage.stamp(experiment, SCRIPTS, OPTIONS, distro(scenario.cell.distro).script_replacements)
+        return stage.stamp(experiment, SCRIPTS, OPTIONS, scenario.cell.distro)
 
     if scenario.stage:
         return stamp(by_name[scenario.stage])

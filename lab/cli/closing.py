@@ -1,0 +1,43 @@
+"""The answer and the table with which `lab run` and `lab summary` end."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.core.markdown import strip_markup
+from lab.report import reproduction
+from lab.report.analysis import Analysis
+from lab.report.news import News
+from lab.report.opening import format_opening
+from lab.report.terminal import TextTable, build_effects_tables, build_verdicts_table
+from lab.report.versions import explain_gates
+from lab.terminal import console
+
+
+def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values: bool = False) -> None:
+    """Print the answer, its table and what did not hold. For the article they fit on one screen."""
+    opening = format_opening(analysis)
+    console.show(f"\n{opening}\n" if opening else "", "bold")
+    show_tables(build_effects_tables(analysis, news))
+    if footnotes := news.list_footnotes(analysis):
+        console.show("\n".join([*footnotes, ""]))
+    show_tables([build_verdicts_table(analysis, with_held=with_held, with_values=with_values)])
+    if not with_values:
+        for text in explain_gates(analysis.group.cells):
+            console.show(f"{text}.")
+    for text in analysis.list_failed_stages():
+        console.show(f"The stage {text}")
+
+
+def format_totals(analysis: Analysis) -> str:
+    """Return which of the article's findings were reproduced, and the counts of the verdicts."""
+    reproduced = strip_markup(" ".join(reproduction.list_sentences(analysis)))
+    return f"{reproduced}\n{analysis.count()}.".lstrip()
+
+
+def show_tables(tables: Sequence[TextTable]) -> None:
+    """Print the tables that have rows."""
+    for header, rows in tables:
+        if rows:
+            console.show_table(header, rows)
+            console.show("")

@@ -1,0 +1,97 @@
+"""What a run that did not complete its plan has stored, and the command that continues it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from lab.cli import run_again
+from lab.cli.provider_options import NodeFlags
+from lab.cli.run_options import Flags
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, LabError, ParseError
+from lab.observe.starvation import Waits
+from lab.results.reading import Reading
+from lab.results.store import Attempt
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.runner.schedule import assess_plan
+
+CONTINUE = "continue the run."
+REPAIR = "remove the cause above, and measure what is missing."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunEnding:
+    """``plan`` is what was requested. ``readings`` are the attempts that the run has stored or reused."""
+
+    plan: Plan
+    lab: Lab
+    flags: Flags
+    nodes: NodeFlags
+    readings: Sequence[Reading]
+
+    def describe_progress(self) -> list[str]:
+        """Return lines about what is stored and what is not."""
+        stored = {(reading.cell, reading.stage) for reading in self.readings if reading.run_id == self.plan.run_id}
+        in_order = [place for place in list_unmeasured([], self.plan) if place in stored]
+        lines = _describe_stages("Stored for", in_order) or ["Nothing was measured."]
+        return lines + _describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
+
+    def advise(self, advice: str) -> list[str]:
+        """Return the lines with the user's command, as it continues the run. A complete run has none."""
+        complete = [reading for reading in self.readings if reading.is_complete]
+        names = {stage for _, stage in list_unmeasured(complete, self.plan)}
+        if not names:
+            return []
+        stages = [stage.name for stage in self.plan.stages if stage.name in names]
+        if self.flags.quick or not all(reading.is_counted for reading in self.readings):
+            # --missing reuses only attempts that count.
+            flags = run_again.narrow(self.flags, stages)
+        elif self._is_all_reusable():
+            return [
+                "Nothing is missing, because your earlier results still count.",
+                f"To replace them anyway, repeat the run with --stages {','.join(stages)}.",
+            ]
+        else:
+            flags = replace(self.flags, missing=True)
+        if not flags.is_remote and any(map(_was_starved_beside_others, self.readings)):
+            flags = replace(flags, parallel=1)
+        arguments = run_again.list_arguments(flags, self.nodes, self.lab.provider.name)
+        return [f"Next: {advice}", run_again.format_command(arguments)]
+
+    def advise_cost(self, dollars: float) -> list[str]:
+        """Return the lines with the command whose ``--max-cost`` allows this estimate."""
+        limit = math.ceil(dollars * 100) / 100
+        allowed = replace(self, flags=replace(self.flags, max_cost=limit))
+        return allowed.advise(f"if you accept about ${limit:.2f}, raise the limit.")
+
+    def _is_all_reusable(self) -> bool:
+        # The run may have ended because its provider cannot be reached.
+        with suppress(LabError, OSError):
+            return all(standing.is_reusable for standing in assess_plan(self.plan, self.lab))
+        return False
+
+
+def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
+    """Return the cells and stages of a plan that have none of these attempts."""
+    stored = {(attempt.cell, attempt.stage) for attempt in attempts}
+    planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
+    return [place for place in planned if place not in stored]
+
+
+def _describe_stages(lead: str, places: Iterable[tuple[Cell, str]]) -> list[str]:
+    by_cell = group_pairs(places)
+    by_stages = group_pairs((", ".join(stages), cell.label) for cell, stages in by_cell.items())
+    return [f"{lead} {', '.join(labels)}: {stages}." for stages, labels in by_stages.items()]
+
+
+def _was_starved_beside_others(reading: Reading) -> bool:
+    if reading.is_complete or reading.extra.get("side_by_side", 1) == 1:
+        return False
+    # The verdicts have reported damaged samples.
+    with suppress(ParseError):
+        return Waits.from_raw(reading.raw()).was_machine_ever_busy()
+    return False
