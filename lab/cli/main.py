@@ -150,6 +150,7 @@ def main(argv: list[str] | None = None) -> int:
     try:
         return _run_command(sys.argv[1:] if argv is None else argv)
     finally:
+        console.progress_display.print_rentals()
         console.progress_display.print_closing_line()
 
 

@@ -6,6 +6,8 @@ import logging
 import sys
 from contextlib import AbstractContextManager, nullcontext
 
+from lab.core.rentals import Rental
+
 
 def configure_logging(level: int) -> None:
     """Write the lab's log records of at least this level to standard error."""
@@ -36,6 +38,9 @@ class Display:
 
     def end_with(self, text: str) -> None:
         """Show a line after all other output of the command. Only the main process may call this."""
+
+    def add_rental(self, rental: Rental) -> None:
+        """Account for a rented node at the end of the command. Only the main process may call this."""
 
     def pause(self, row: str, status: str) -> None:
         """Report that a row is waiting or has finished."""

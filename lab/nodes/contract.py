@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from lab.core.model import DiskFull
+from lab.core.rentals import Rental
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 
 if TYPE_CHECKING:
@@ -125,6 +126,8 @@ class Provider(ABC):
     """Whether nodes run on this machine, where they share its CPUs and can use a local control plane."""
     several: ClassVar[bool] = True
     """Whether nodes can run in parallel."""
+    last_rental: Rental | None = None
+    """What became of the last node that this process requested. None if nodes are free."""
 
     def __init__(
         self, cache: Path, artifacts: Path | None, options: NodeOptions, progress: Callable[[str], None]

@@ -22,6 +22,7 @@ from lab.core.model import (
     NodeError,
     ProviderRefusal,
 )
+from lab.core.rentals import Rental, RentalState
 from lab.core.signals import answer_signals, interrupt_on_signal
 from lab.runner import cores, disk_space, keeping
 from lab.runner.lab import Lab
@@ -38,6 +39,7 @@ class CellExit:
     """The message of an error that stops the run. The parent reports it."""
     kept: tuple[str, ...] = ()
     """The instructions for the cell's node, if it is kept."""
+    rental: Rental | None = None
 
 
 def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> list[CellExit]:
@@ -45,6 +47,7 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
     plan = disk_space.fit(plan, lab)
     waiting = list(plan.cells)
     running: dict[Child[CellExit], Cell] = {}
+    started: list[Cell] = []
     exits: list[CellExit] = []
     free_cpus = list(plan.cpu_sets)
     pinned_cpus: dict[Cell, cores.Cpus] = {}
@@ -63,6 +66,7 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
                 function = partial(_run_cell, cell, plan, lab, pinned_cpus.get(cell))
                 child = Child(function, fork=lab.provider.is_local)
                 running[child] = cell
+                started.append(cell)
                 child.start()
             for child in _wait_for_any(running):
                 result = _read_exit(child, running[child], lab)
@@ -80,6 +84,7 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
             raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
         raise
     finally:
+        _report_rentals(exits, len(started), lab)
         for result in exits:
             for instructions in result.kept:
                 on_kept(instructions)
@@ -102,7 +107,17 @@ def _run_cell(cell: Cell, plan: Plan, lab: Lab, cpus: cores.Cpus | None) -> Cell
         result = _report_error(error, cell, lab)
     finally:
         lab.display.pause(cell.label, status)
-    return replace(result, kept=tuple(kept))
+    return replace(result, kept=tuple(kept), rental=lab.provider.last_rental)
+
+
+def _report_rentals(exits: Collection[CellExit], started: int, lab: Lab) -> None:
+    """Account for the rented node of each started cell. A killed process has confirmed nothing."""
+    if lab.provider.last_rental is None:
+        return
+    reported = [result.rental for result in exits if result.rental]
+    unreported = [Rental(RentalState.UNCONFIRMED)] * (started - len(reported))
+    for rental in reported + unreported:
+        lab.display.add_rental(rental)
 
 
 def _report_error(error: BaseException, cell: Cell, lab: Lab) -> CellExit:

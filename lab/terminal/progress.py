@@ -23,6 +23,7 @@ from rich.text import Text
 from lab.core.formatting import wrap
 from lab.core.model import mask_secrets
 from lab.core.progress import Display
+from lab.core.rentals import Rental, describe_rentals
 from lab.core.texts import printable
 
 if TYPE_CHECKING:
@@ -96,6 +97,7 @@ class TerminalDisplay(Display):
         self._channel: socket.socket | None = None
         self._build_row = ""
         self._closing_line = ""
+        self._rentals: list[Rental] = []
         self._statuses: dict[str, str] = {}
 
     def say(self, text: str) -> None:
@@ -118,6 +120,16 @@ class TerminalDisplay(Display):
     def end_with(self, text: str) -> None:
         """See :class:`lab.core.progress.Display`."""
         self._closing_line = text
+
+    def add_rental(self, rental: Rental) -> None:
+        """See :class:`lab.core.progress.Display`."""
+        self._rentals.append(rental)
+
+    def print_rentals(self) -> None:
+        """Print what became of the nodes from :meth:`add_rental`, once, even if progress is switched off."""
+        for line in describe_rentals(self._rentals):
+            write_stderr(f"{line}\n")
+        self._rentals = []
 
     def print_closing_line(self) -> None:
         """Print the line from :meth:`end_with`, if there is one."""

@@ -95,6 +95,7 @@ class FakeBackend:
 
     name = "local"
     is_local = several = True
+    last_rental = None
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

@@ -82,6 +82,7 @@ class Notes:
 class Provider:
     name = "local"
     is_local = True
+    last_rental = None
     engine_name = None
     price = Decimal(0)
 

@@ -28,6 +28,7 @@ from lab.core.model import (
     WaitTimeout,
     register_secret,
 )
+from lab.core.rentals import Rental, RentalState, compute_charge
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
 from lab.nodes.contract import MachineSize, Node, NodeOptions, NodeRecord
@@ -74,6 +75,7 @@ class DropletProvider(folders.FolderProvider):
     _options: DropletOptions
     default_condition = "a DigitalOcean token is set"
     is_rented = True
+    last_rental = Rental(RentalState.NOT_CREATED)
     steal_remedy = "the droplet shares its CPUs, so measure again on dedicated ones, such as `--size g-2vcpu-8gb`"
 
     @classmethod
@@ -201,7 +203,10 @@ class DropletProvider(folders.FolderProvider):
         cloud_name = CloudName(node_id=folders.generate_id(name[:MAX_NAME_LENGTH]), expires_s=int(expires_s))
         with folders.create_locked(self._folders, cloud_name.node_id) as folder:
             node = None
+            # The monotonic clock stops while this machine sleeps, and the bill does not.
+            started_s = time.time()
             try:
+                self.last_rental = Rental(RentalState.UNCONFIRMED)
                 node = self._create(folder, cloud_name)
                 yield replace(node, set_up=partial(_set_up, node.host, files))
             finally:
@@ -210,8 +215,17 @@ class DropletProvider(folders.FolderProvider):
                         node.host.close()
                     if node is not None and keep():
                         folders.keep(folder, expires_s)
+                        self.last_rental = Rental(RentalState.KEPT)
                     else:
-                        self._remove(cloud_name)
+                        self.last_rental = self._end_rental(cloud_name, started_s)
+
+    def _end_rental(self, cloud_name: CloudName, started_s: float) -> Rental:
+        """Delete a node that was requested at the Unix time ``started_s``."""
+        droplets = self._remove(cloud_name)
+        if not droplets:
+            return Rental(RentalState.NOT_CREATED)
+        charge = compute_charge(self.hourly_price(), time.time() - started_s)
+        return Rental(RentalState.DELETED, droplets * charge)
 
     def _load_resources(self, cloud_name: CloudName) -> Resources:
         from lab.nodes.digitalocean.resources import Resources
@@ -284,16 +298,17 @@ class DropletProvider(folders.FolderProvider):
         probe = partial(firewall.probe_applied, resources, firewall_id, droplet_id)
         wait_until(f"the firewall of {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
 
-    def _remove(self, cloud_name: CloudName) -> None:
-        """Delete the cloud resources, then the local state."""
+    def _remove(self, cloud_name: CloudName) -> int:
+        """Delete the cloud resources, then the local state. Return the number of deleted droplets."""
         cause = sys.exception()
         try:
-            self._load_resources(cloud_name).remove()
+            droplets = self._load_resources(cloud_name).remove()
         except CleanupError as error:
             # Report the original error first.
             prefix = f"{cause}\n" if isinstance(cause, LabError) else ""
             raise CleanupError(f"{prefix}{error}. Retry with `lab down {cloud_name.node_id}`") from error
         shutil.rmtree(self._folders / cloud_name.node_id, ignore_errors=True)
+        return droplets
 
     def _find_names(self) -> Iterator[CloudName]:
         """Yield the names of the lab's resources and locally recorded requests, with repetitions."""

@@ -156,8 +156,9 @@ class Resources:
             return False
         return self.client.find(f"{DROPLET.path}/{request.resource_id}", DROPLET.entry) is None
 
-    def remove(self) -> None:
-        """Delete all resources, starting with the droplets. Raise CleanupError if any may remain."""
+    def remove(self) -> int:
+        """Delete all resources, and return the number of droplets among them. Raise CleanupError if any may remain."""
+        droplets = 0
         failures = []
         for kind in RESOURCE_KINDS:
             if kind.path not in self.requested:
@@ -172,8 +173,11 @@ class Resources:
                         f". It may still be running and cost money; the firewall, SSH key and tag {self.name} were kept"
                     )
                     break
+            if kind is DROPLET:
+                droplets = deletion.count_deleted()
         if failures:
             raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
+        return droplets
 
 
 def iter_resources(client: Client, kind: ResourceKind) -> Iterator[JSON]:
@@ -198,6 +202,10 @@ class _Deletion:
 
     def _list_remaining(self) -> list[str | int]:
         return sorted(self._known - self._deleted, key=str)
+
+    def count_deleted(self) -> int:
+        """Count the resources whose deletion is confirmed."""
+        return len(self._deleted)
 
     def describe_remaining(self) -> str:
         """Name the resources whose deletion is not confirmed."""

@@ -14,6 +14,7 @@ from urllib3.util import connection
 
 from lab.cli.main import main
 from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError, WaitTimeout, mask_secrets
+from lab.core.rentals import Rental, RentalState
 from lab.core.signals import SIGNALS, interrupt_on_signal
 from lab.nodes import names
 from lab.nodes.digitalocean import api as digitalocean_api
@@ -101,6 +102,13 @@ def test_a_request_is_recorded_before_it_is_answered(tmp_path, cloud):
     with open_node(make(tmp_path)):
         read_record()
     assert [record["asked"]["droplets"][0] for record in records] == [None, 104]
+
+
+def test_a_kept_droplet_is_not_reported_as_deleted(tmp_path, cloud):
+    provider = make(tmp_path)
+    with open_node(provider, keep=True):
+        pass
+    assert provider.last_rental == Rental(RentalState.KEPT)
 
 
 def test_the_token_is_masked(tmp_path, cloud, monkeypatch):
