@@ -23,6 +23,8 @@ DEFAULT_ENDPOINT = "https://api.digitalocean.com/v2/"
 CALL_S = 20.0
 CREATE_REQUEST_S = 60.0
 """Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
+UNAUTHORIZED = 401
+FORBIDDEN = 403
 NOT_FOUND = 404
 REQUEST_TIMEOUT = 408
 UNPROCESSABLE = 422
@@ -57,7 +59,7 @@ class ApiError(NodeError):
     @property
     def is_auth_error(self) -> bool:
         """Whether the token is invalid or lacks a scope, so that a retry cannot succeed."""
-        return self.status in (401, 403)
+        return self.status in (UNAUTHORIZED, FORBIDDEN)
 
 
 class _Retry(Retry):
@@ -131,6 +133,13 @@ def _build_status_error(method: str, path: str, response: requests.Response) -> 
     return ApiError(f"{prefix}: {message}", response.status_code)
 
 
+def _name_token(error: ApiError, variable: str) -> ApiError:
+    message = str(error).rstrip(".")
+    if error.status == UNAUTHORIZED:
+        return ApiError(f"{message}; set {variable} to a valid API token", error.status)
+    return ApiError(f"{message} (with the token in {variable})", error.status)
+
+
 def _build_response_error(method: str, path: str, expected: str) -> NodeError:
     return NodeError(
         f"{_describe(method, path)}: expected {expected} in the response; check your proxy and {ENDPOINT_VARIABLES[0]}"
@@ -138,14 +147,24 @@ def _build_response_error(method: str, path: str, expected: str) -> NodeError:
 
 
 class Client:
-    """A client for one account. ``key`` is the response field that holds the resource or list."""
+    """A client for one account. ``key`` is the response field that holds the resource or list.
 
-    def __init__(self, token: str, *, timeout_s: float = CALL_S, retries: int = 5) -> None:
+    ``variable`` is the environment variable that the token came from.
+    """
+
+    def __init__(
+        self, token: str, *, variable: str = "DIGITALOCEAN_TOKEN", timeout_s: float = CALL_S, retries: int = 5
+    ) -> None:
         self._manager = _Manager(token, timeout_s, retries)
+        self._variable = variable
 
     def _call(self, method: str, path: str, params: JSON | None = None) -> JSON:
         try:
             data = self._manager.get_data(path, type=method, params=params)
+        except ApiError as error:
+            if error.is_auth_error:
+                raise _name_token(error, self._variable) from error
+            raise
         except requests.TooManyRedirects as error:
             raise _build_response_error(method, path, "no redirect") from error
         except OSError as error:

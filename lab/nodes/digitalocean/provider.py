@@ -95,7 +95,7 @@ class DropletProvider(folders.FolderProvider):
         from lab.nodes.digitalocean.api import Client
 
         register_secret(token)
-        return Client(token, **options)
+        return Client(token, variable=_find_token_variable(), **options)
 
     def checks(self) -> list[Check]:
         """Check the token, the size, the region, the droplet limit and the allowed range."""
@@ -165,7 +165,7 @@ class DropletProvider(folders.FolderProvider):
                     raise
                 missing.append(f"{kind.entry}:read")
         if missing:
-            raise UsageError(f"the token lacks the scopes {', '.join(missing)}")
+            raise UsageError(f"the token lacks the scopes {', '.join(missing)}: replace {_find_token_variable()}")
 
     def _read_account(self) -> tuple[int, JSON | None]:
         """Return the number of droplets, and the account if the token may read it."""
@@ -409,11 +409,12 @@ def _detect_engine(host: SshHost) -> str:
     return host.run(command).stdout.strip()
 
 
+def _find_token_variable() -> str:
+    return next((variable for variable in TOKENS if os.environ.get(variable)), TOKENS[0])
+
+
 def _read_token() -> str:
-    for variable in TOKENS:
-        if token := os.environ.get(variable):
-            return token
-    return ""
+    return os.environ.get(_find_token_variable(), "")
 
 
 PROVIDER = DropletProvider

@@ -66,3 +66,19 @@ def test_a_requested_size_is_named_without_advice_about_the_region(plan, capsys)
 @pytest.mark.parametrize("required", [NodeOptions(vcpus=4), NodeOptions(memory_mib=8192)])
 def test_an_experiment_that_needs_a_larger_size_gets_no_warning(required):
     assert Catalog(SIZES, "fra1", required).list_warnings(None) == []
+
+
+@pytest.mark.parametrize("variable", ["DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN"])
+def test_a_refused_token_names_its_variable(plan, monkeypatch, capsys, variable):
+    monkeypatch.delenv("DIGITALOCEAN_TOKEN")
+    monkeypatch.setenv(variable, "your-token")
+
+    assert plan() == 5
+    assert f"set {variable} to a valid API token" in read_errors(capsys)
+
+
+def test_a_token_without_a_scope_names_its_variable(account, plan, capsys):
+    account.missing_scopes = {"droplet:read"}
+
+    assert plan("--versions", "1.36") == 5
+    assert "the token in DIGITALOCEAN_TOKEN" in read_errors(capsys)
