@@ -16,6 +16,8 @@ from lab.manifest.owners import is_workload_resource
 
 _TAKE_A_FOLDER = ("plan", "run", "summary", "judge", "bisect")
 _TAKE_MANIFESTS = ("why", "try", "scan", "check")
+_STAGE_OPTIONS = ("--stage", "--stages")
+_WORDS = re.compile(r"[A-Za-z][A-Za-z, -]*")
 _REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
 _IMPLIED_BY_CHECK = {"--render": "renders charts and kustomizations", "--strict": "fails if the upgrade does harm"}
 _KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
@@ -76,6 +78,7 @@ def check_operands(line: CommandLine) -> None:
     elif line.name in _TAKE_A_FOLDER:
         _check_versions(line)
         _check_report(line)
+        _check_stages(line)
     elif line.name in _TAKE_MANIFESTS and not (line.name == "why" and "--live" in line.arguments):
         _check_versions(line)
         _check_workload(line)
@@ -147,6 +150,58 @@ def _names_versions(operand: str) -> bool:
 
 def _name_manifests(arguments: Sequence[str], has_path: bool) -> list[str]:
     return list(arguments) if has_path or "--live" in arguments else ["FILE", *arguments]
+
+
+def _check_stages(line: CommandLine) -> None:
+    """Recognize a stage without its option, and a stage in several words, as in ``--stage kernel numbers``."""
+    if "--stage" not in line.value_options:
+        return
+    from lab.stages import by_name
+
+    values = _find_stage_values(line)
+    stray = []
+    for position, operand in line.operands.items():
+        if not _WORDS.fullmatch(operand) or os.path.lexists(operand):
+            continue
+        if position - 1 in values or _find_stage_names(operand):
+            values[position] = operand
+            stray.append(operand)
+    if not stray:
+        return
+    problem = f"folder {stray[0]} does not exist. --stage takes these names: {', '.join(by_name)}"
+    text = " ".join(values[position] for position in sorted(values))
+    stages = ",".join(_find_stage_names(text))
+    if not stages:
+        raise UsageError(problem)
+    command = _format(line.name, *line.omit(values), "--stage", stages)
+    raise UsageError(f"{problem}. If you meant only {stages}, run:{command}")
+
+
+def _find_stage_values(line: CommandLine) -> dict[int, str]:
+    """Return the arguments that select stages by position, without the name of the option."""
+    values = {}
+    for position, argument in enumerate(line.arguments):
+        option, _, value = argument.partition("=")
+        if option in _STAGE_OPTIONS:
+            values[position] = value
+        elif position > 0 and line.arguments[position - 1] in _STAGE_OPTIONS:
+            values[position] = argument
+    return values
+
+
+def _find_stage_names(text: str) -> list[str]:
+    """Return the stages that a text names.
+
+    >>> _find_stage_names("CPU contention, eviction priority")
+    ['cpu', 'eviction-priority']
+    """
+    from lab.stages import by_name
+
+    text = text.lower()
+    for name in by_name:
+        text = text.replace(name.replace("-", " "), name)
+    words = text.replace(",", " ").split()
+    return [name for name in by_name if name in words]
 
 
 def _check_report(line: CommandLine) -> None:

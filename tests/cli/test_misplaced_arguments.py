@@ -56,6 +56,27 @@ def test_a_list_without_commas_gets_them(experiment, capfd, command, suggestion)
     assert fail(capfd, command).endswith(f"\n  lab {suggestion}\n")
 
 
+@pytest.mark.parametrize(
+    ("arguments", "suggestion"),
+    [
+        ("quota", "--stage quota"),
+        (". class,quota cpu", ". --stage class,quota,cpu"),
+        ("quota --quick --stages class", "--quick --stage class,quota"),
+        ("--stage kernel numbers", "--stage kernel"),
+        ("kernel numbers", "--stage kernel"),
+        ("--stage=CPU contention --quick", "--quick --stage cpu"),
+        ("--stage eviction priority", "--stage eviction-priority"),
+    ],
+)
+def test_a_stage_in_place_of_a_folder_gets_its_option(experiment, capfd, arguments, suggestion):
+    errors = fail(capfd, f"plan --versions 1.37 {arguments}")
+    assert errors.endswith(f"\n  lab plan --versions 1.37 {suggestion}\n")
+
+
+def test_words_that_name_no_stage_get_the_names(experiment, capfd):
+    assert "eviction-priority" in fail(capfd, "plan --versions 1.37 --stage memory pressure")
+
+
 def test_a_misspelt_folder_after_a_list_is_no_item(experiment, capfd):
     assert "folder questoin does not exist" in fail(capfd, "plan --versions 1.37 questoin")
 
