@@ -40,6 +40,12 @@ KUBERNETES_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-sche
 ARCH = f"linux-{build.HOST_ARCH}"
 HOST_FOLDER = "{version}" if build.HOST_ARCH == "amd64" else f"{{version}}-{ARCH}"
 
+_VENDOR_VERSION = re.compile(
+    rf"({RELEASE.pattern}(?:-(?:alpha|beta|rc)\.\d+)?)"
+    r"(?:(?:-rc\d+)?\+\w|-(?!alpha|beta|rc)[a-z]{2})[\w.+-]*"
+)
+"""A release with a suffix such as ``-eks-2d5f260`` or ``+k3s1``. A range or a mistyped pre-release does not match."""
+
 
 class LookupFailure(UsageError):
     """The release server could not be asked for the newest release of a minor version."""
@@ -171,6 +177,17 @@ def _get_default_suffix(distro: str) -> str:
     return f"{suffix}1" if suffix else ""
 
 
+def remove_vendor_suffix(text: str, note: Progress) -> str:
+    """Return the upstream release for a version as a vendor's cluster prints it, and any other text unchanged."""
+    version = complete_version(text, "upstream")
+    is_upstream = VERSION_PATTERN.fullmatch(version) and "+k3s" not in version
+    match = _VENDOR_VERSION.fullmatch(version)
+    if is_upstream or match is None:
+        return text
+    note(f"{text}: the upstream release {match[1]} stands for it, without the vendor's patches and settings")
+    return match[1]
+
+
 def find_version(text: str, distro: str = "upstream") -> str:
     """Return the release to install for a version as the user typed it, or raise UsageError."""
     version = complete_version(text, distro)
@@ -240,6 +257,9 @@ class Releases:
         """Resolve a version, or register a custom build if ``text`` is a path."""
         if "/" in text:
             return self.register_build(Path(text))
+        # The lab can install k3s itself, so nothing stands for it.
+        if "+k3s" not in text:
+            text = remove_vendor_suffix(text, self._progress)
         return find_version(text, distro)
 
     def register_build(self, folder: Path, product: Product = KUBERNETES) -> str:

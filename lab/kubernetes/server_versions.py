@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
-from lab.core.model import VERSION_PATTERN, NodeError, UsageError
-from lab.core.version import MINOR, RELEASE
+from lab.core.model import NodeError, UsageError
+from lab.core.version import MINOR
 from lab.kubernetes.releases import (
     API_SERVER,
     KUBERNETES,
@@ -16,16 +15,11 @@ from lab.kubernetes.releases import (
     complete_version,
     fetch_newest_patch,
     find_version,
+    remove_vendor_suffix,
 )
 
 FIRST_RELIABLE_MINOR = 25
 """From this minor version on, an API server reports unknown fields."""
-
-_VENDOR_VERSION = re.compile(
-    rf"({RELEASE.pattern}(?:-(?:alpha|beta|rc)\.\d+)?)"
-    r"(?:(?:-rc\d+)?\+\w|-(?!alpha|beta|rc)[a-z]{2})[\w.+-]*"
-)
-"""A release with a suffix such as ``-eks-2d5f260`` or ``+k3s1``. A range or a mistyped pre-release does not match."""
 
 
 def choose_release(text: str, releases: Releases, note: Progress) -> str:
@@ -35,11 +29,7 @@ def choose_release(text: str, releases: Releases, note: Progress) -> str:
     version = complete_version(text, "upstream")
     if MINOR.fullmatch(version):
         return _choose_patch(version, releases, note)
-    is_upstream = VERSION_PATTERN.fullmatch(version) and "+k3s" not in version
-    if not is_upstream and (match := _VENDOR_VERSION.fullmatch(version)):
-        note(f"{text}: the upstream release {match[1]} stands for it, without the vendor's patches and settings")
-        return find_version(match[1])
-    return find_version(text)
+    return find_version(remove_vendor_suffix(text, note))
 
 
 def _register_folder(folder: Path, releases: Releases) -> str:

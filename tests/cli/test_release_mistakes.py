@@ -1,0 +1,65 @@
+"""Versions that no release server has, and servers that do not answer."""
+
+import socket
+
+import pytest
+
+from lab.cli.main import main
+from lab.kubernetes import build
+from lab.nodes.local.provider import LocalProvider
+from tests.kubernetes.mirror import serve_mirror
+from tests.nodes.cloud import TOKEN, Cloud, serving
+
+
+def select_server(monkeypatch, url):
+    for name in ("KUBERNETES", "K3S", "ETCD"):
+        monkeypatch.setenv(f"LAB_{name}_MIRROR", url)
+
+
+@pytest.fixture(autouse=True)
+def mirror(experiment, tmp_path, monkeypatch):
+    """An empty release server, and a machine that is ready but builds nothing."""
+    monkeypatch.delenv("LAB_ARTIFACTS", raising=False)
+    monkeypatch.setattr(LocalProvider, "run_preflight", lambda _: [])
+    monkeypatch.setattr(LocalProvider, "prepare", lambda _: None)
+    monkeypatch.setattr(build, "build_kubernetes", lambda *_: pytest.fail("a build started"))
+    with serve_mirror(tmp_path / "mirror") as served:
+        select_server(monkeypatch, served.env["LAB_KUBERNETES_MIRROR"])
+        yield served
+
+
+@pytest.fixture
+def dead_server(mirror, monkeypatch):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        select_server(monkeypatch, f"http://127.0.0.1:{unused.getsockname()[1]}")
+        yield
+
+
+@pytest.fixture
+def cloud(monkeypatch):
+    account = Cloud()
+    with serving(account) as url:
+        monkeypatch.setenv("LAB_DIGITALOCEAN_API", url)
+        monkeypatch.setenv("DIGITALOCEAN_TOKEN", TOKEN)
+        yield account
+
+
+@pytest.fixture
+def lab(capfd):
+    def run(command, code=0):
+        actual = main(command.split())
+        output = " ".join("".join(capfd.readouterr()).split())
+        assert actual == code, output
+        return output
+
+    return run
+
+
+@pytest.mark.parametrize("suffix", ["-eks-2d5f260", "-gke.1183000", "+rke2r1"])
+@pytest.mark.parametrize(("distro", "label"), [("upstream", "v1.36.5"), ("k3s", "v1.36.5+k3s1")])
+def test_the_version_of_a_vendor_means_its_release(lab, suffix, distro, label):
+    output = lab(f"plan --versions v1.36.5{suffix} --distro {distro}")
+
+    assert f"{label}: class" in output
+    assert "without the vendor's patches" in output
