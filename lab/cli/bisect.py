@@ -107,9 +107,13 @@ def _select_claim(claims: tuple[Claim, ...], claim_id: str | None) -> Claim:
 
 def _validate_search(claim: Claim, plan: Plan, lab: Lab) -> None:
     from lab.claims.language import applies
-    from lab.runner.validation import explain_uncommitted, validate
+    from lab.runner.schedule import drop_measured, find_current
+    from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
 
-    validate(plan, lab)
+    validate_settings(plan, lab)
+    # The user typed only the two ends, and the search skips most of the others.
+    ends = (plan.cells[0], plan.cells[-1])
+    require_releases(drop_measured(replace(plan, cells=ends), find_current(plan, lab)), lab)
     for cell in plan.cells:
         if not applies(claim, cell):
             raise UsageError(f"claim {claim.id} does not apply to {cell.label}: its `when` must hold on every release")

@@ -88,16 +88,17 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     from lab.runner.estimate import check_cost, estimate_cost
     from lab.runner.run import run_plan
     from lab.runner.schedule import assess_plan, drop_measured, list_reusable
-    from lab.runner.validation import explain_uncommitted, validate
+    from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
 
     console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags, nodes)
-    validate(requested, lab)
+    validate_settings(requested, lab)
     standings = assess_plan(requested, lab) if flags.missing else []
     reused = list_reusable(standings)
     missing = [standing for standing in standings if not standing.is_reusable]
     pending = drop_measured(requested, reused)
+    require_releases(pending, lab)
     cost = estimate_cost(pending, lab)
     _show_plan(describe_rental(cost, nodes) + describe(pending, lab, cost, missing), pending, lab, flags)
     report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from lab.experiment.program import Program
     from lab.kubernetes.addons import Addons
     from lab.kubernetes.contract import Cluster, Distro
+    from lab.kubernetes.download import DownloadError
     from lab.kubernetes.releases import Product
     from lab.nodes.contract import Node
 
@@ -66,6 +67,12 @@ class Kubernetes:
         """Return the builds that a cell requires, as (description, CPU seconds)."""
         products = self._distros[cell.distro].products(cell)
         return self._plan_builds(products)
+
+    def probe_download(self, cell: Cell) -> DownloadError | None:
+        """Return why the release of a cell cannot be downloaded; None if it can, or if this machine has it."""
+        products = self._distros[cell.distro].products(cell)
+        product = next(product for product, version in products if version == cell.version)
+        return self.releases.probe_download(product, cell.version)
 
     def prepare_addons(self, cell: Cell) -> Addons:
         """Fetch kube-proxy and CoreDNS for a cell. A failure is reported as a warning, and not tried again."""

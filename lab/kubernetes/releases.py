@@ -252,6 +252,7 @@ class Releases:
         self._artifacts = artifacts
         self._progress = progress
         self._impatient_downloader = Downloader(progress, has_other_source=True)
+        self._failures: dict[str, DownloadError | None] = {}
 
     def version(self, text: str, distro: str = "upstream") -> str:
         """Resolve a version, or register a custom build if ``text`` is a path."""
@@ -343,6 +344,20 @@ class Releases:
             entry.rename(actual)
             entry.symlink_to(actual.name)
         return actual
+
+    def probe_download(self, product: Product, version: str) -> DownloadError | None:
+        """Return why a release cannot be downloaded; None if it can, or if this machine has it."""
+        entry = self._locate_entry(product, version)
+        if (entry / "origin.json").exists() or self._find_artifact(product, version):
+            return None
+        url = product.locate(product.hashes or f"bin/linux/{product.arch}/kube-apiserver.sha256", version)
+        if url not in self._failures:
+            try:
+                self._impatient_downloader.fetch_text(url)
+                self._failures[url] = None
+            except DownloadError as error:
+                self._failures[url] = error
+        return self._failures[url]
 
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
         """Return the description and CPU seconds of the build that :meth:`get` would run, if any.
@@ -503,11 +518,28 @@ def _require_release(version: str, error: Exception) -> None:
     """Raise UsageError if the server has said that a release does not exist, unless the lab knows that it does."""
     is_missing = isinstance(error, DownloadError) and error.status == HTTPStatus.NOT_FOUND
     if is_missing and version not in KNOWN["upstream"]:
-        minor = Version.parse(version).minor
-        raise UsageError(
-            f"there is no release {version}: {error}; correct it, or pass 1.{minor}. "
-            f"If only your mirror lacks it, add it there, or build it with `lab fetch {version}`"
-        ) from error
+        raise UsageError(explain_missing_release(version, "upstream", error)) from error
+
+
+def is_known_release(version: str, distro: str) -> bool:
+    """Return whether a release is known to exist. The patch numbers of Kubernetes have no gaps; those of k3s may."""
+    parsed = Version.parse(version)
+    pinned = complete_version(f"1.{parsed.minor}", distro)
+    if RELEASE.fullmatch(version) and RELEASE.fullmatch(pinned):
+        return parsed <= Version.parse(pinned)
+    return version == pinned
+
+
+def explain_missing_release(version: str, distro: str, error: Exception) -> str:
+    """Return the error message for a release that its server does not have."""
+    minor = Version.parse(version).minor
+    newest = KNOWN[distro][-1]
+    alternative = f"1.{minor}" if minor <= Version.parse(newest).minor else f"a known release such as {newest}"
+    other_source = f"build it with `lab fetch {version}`" if distro == "upstream" else "use --artifacts"
+    return (
+        f"there is no release {version}: {error}; correct it, or pass {alternative}. "
+        f"If only your mirror lacks it, add it there, or {other_source}"
+    )
 
 
 def _explain_unavailable(product: Product, version: str) -> str:

@@ -19,8 +19,8 @@ from lab.runner.cells import make_cells
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import count_parallel_nodes, find_current
-from lab.runner.validation import explain_uncommitted, validate
+from lab.runner.schedule import count_parallel_nodes, drop_measured, find_current
+from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
 from lab.stages import by_name
 
 BUNDLED_NAME = "bundled"
@@ -180,8 +180,14 @@ def plan_companion(job: Job, version: str, purpose: Purpose, results: Path | Non
     cells = make_cells(job.lab.kubernetes.releases, job.cell.distro, version, [], [])
     plan = replace(job.plan, cells=cells)
     lab = replace(job.lab, store=job.stores.open(results)) if results else job.lab
-    validate(plan, lab)
+    _validate(plan, lab)
     return replace(job, version=version, plan=plan, lab=lab, results=results, purpose=purpose, serves=job)
+
+
+def _validate(plan: Plan, lab: Lab) -> None:
+    """Stored results of a release serve even if its server no longer has it."""
+    validate_settings(plan, lab)
+    require_releases(drop_measured(plan, find_current(plan, lab)), lab)
 
 
 def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStores) -> Job:
@@ -199,7 +205,7 @@ def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStore
         raise _Unsuitable("its images are not built: see its CLAIM.md")
     stages = tuple(stage for stage in plan.stages if stage.name in claimed)
     plan = replace(plan, stages=stages)
-    validate(plan, lab)
+    _validate(plan, lab)
     if uncommitted := explain_uncommitted(plan, lab):
         raise UsageError(uncommitted)
     # Damaged results must stop only this experiment.

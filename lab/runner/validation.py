@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from http import HTTPStatus
 
 from lab.core import node_scripts
 from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
-from lab.experiment import Experiment, isolation
+from lab.experiment import Experiment, isolation, upgrade_path
 from lab.experiment.images import list_sources
 from lab.experiment.schema import to_tuple
+from lab.kubernetes.download import DownloadError
 from lab.kubernetes.locked_gates import check_not_locked
+from lab.kubernetes.releases import explain_missing_release, is_known_release
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.results.choice import MESSAGE_COLUMNS
@@ -46,6 +49,41 @@ def check_provider(provider: type[Provider], distro: str, experiment: Experiment
 
 
 def validate(plan: Plan, lab: Lab) -> None:
+    """Raise UsageError if a plan has invalid settings or claims, or a release that does not exist."""
+    validate_settings(plan, lab)
+    require_releases(plan, lab)
+
+
+def require_releases(plan: Plan, lab: Lab) -> None:
+    """Raise UsageError if the server says that a needed release does not exist. No other failure proves that."""
+    for cell in plan.cells:
+        for version, error in _probe_unknown_releases(cell, plan, lab).items():
+            if error.status == HTTPStatus.NOT_FOUND:
+                raise UsageError(explain_missing_release(version, cell.distro, error))
+
+
+def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
+    """Return the versions of a cell and its upgrades that are neither known nor available, with the reason."""
+    targets = [cell]
+    if any(stage.name == "steps" for stage in plan.stages):
+        targets += upgrade_path.list_targets(lab.experiment, cell)
+    errors = {}
+    for target in targets:
+        if is_known_release(target.version, target.distro):
+            continue
+        if error := lab.kubernetes.probe_download(target):
+            errors[target.version] = error
+    return errors
+
+
+def _explain_unconfirmed_releases(plan: Plan, lab: Lab) -> list[str]:
+    errors: dict[str, DownloadError] = {}
+    for cell in plan.cells:
+        errors |= _probe_unknown_releases(cell, plan, lab)
+    return [f"cannot confirm that the release {version} exists: {error}" for version, error in errors.items()]
+
+
+def validate_settings(plan: Plan, lab: Lab) -> None:
     """Raise UsageError with all invalid settings and claims, which would otherwise fail after minutes on a node."""
     experiment = lab.experiment
     checks = _list_checks(plan, lab)
@@ -149,6 +187,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
         warnings += mistakes
     if plan.cells:
         warnings += lab.provider.list_warnings()
+        warnings += _explain_unconfirmed_releases(plan, lab)
     return warnings
 
 

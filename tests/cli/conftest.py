@@ -158,6 +158,9 @@ class FakeBackend:
     def describe_own_kernel(self):
         return ""
 
+    def probe_download(self, cell):
+        return None
+
     def prepare_addons(self, cell):
         return Addons()
 

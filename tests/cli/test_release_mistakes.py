@@ -63,3 +63,46 @@ def test_the_version_of_a_vendor_means_its_release(lab, suffix, distro, label):
 
     assert f"{label}: class" in output
     assert "without the vendor's patches" in output
+
+
+@pytest.mark.parametrize(
+    ("command", "version", "advice"),
+    [
+        ("run --versions 1.36,v1.37.11", "v1.37.11", "pass 1.37"),
+        ("run --versions v1.43.12 --dry-run", "v1.43.12", "pass a known release"),
+        ("plan --path 1.36,v1.37.11", "v1.37.11", "pass 1.37"),
+    ],
+)
+def test_a_release_that_does_not_exist_gets_no_plan_and_no_build(lab, command, version, advice):
+    output = lab(command, code=2)
+
+    assert f"there is no release {version}" in output
+    assert advice in output
+    assert "roughly" not in output
+
+
+def test_a_release_that_does_not_exist_rents_nothing(lab, cloud):
+    output = lab("run --versions v1.37.11 --allow-from 127.0.0.1", code=2)
+
+    assert "there is no release v1.37.11+k3s1" in output
+    assert "Next:" not in output
+    assert {method for method, *_ in cloud.calls} <= {"GET"}
+
+
+@pytest.mark.parametrize("version", ["v1.36.5", "v1.36.2"])
+def test_a_mirror_may_lack_a_release_that_is_known_to_exist(lab, version):
+    assert "cannot confirm" not in lab(f"plan --versions {version}")
+
+
+@pytest.mark.parametrize(
+    "file", ["mirror/v1.37.11/bin/linux/amd64/kube-apiserver.sha256", "hyperkube-v1.37.11-linux-amd64"]
+)
+def test_a_newer_release_may_be_on_the_server_or_in_the_artifacts(lab, tmp_path, file):
+    (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+    (tmp_path / file).touch()
+
+    assert "cannot confirm" not in lab(f"plan --versions v1.37.11 --artifacts {tmp_path}")
+
+
+def test_without_a_server_an_unknown_release_gets_a_warning(lab, dead_server):
+    assert "cannot confirm that the release v1.43.12 exists" in lab("plan --versions v1.43.12")
