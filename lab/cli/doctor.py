@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from lab.nodes.contract import Provider
 
 NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
-FIRST_RUN = "lab run --versions 1.36,1.37 --quick"
+FIRST_VERSIONS = "1.36,1.37"
+FIRST_RUN = f"lab run --versions {FIRST_VERSIONS} --quick"
 
 
 @add_node_flags()
@@ -35,6 +36,8 @@ def doctor(
     chosen = cls(get_cache_folder(), artifacts, nodes.options(cls), console.say)
     checks = _run_checks(chosen, nodes)
     failed = [check for check in checks if check.fix]
+    notes = [] if failed else _check_releases(chosen, artifacts)
+    checks += notes
     if as_json:
         # "name" is a legacy alias of "what".
         console.show_json([{"what": row.name, "name": row.name, "state": row.state, "fix": row.fix} for row in checks])
@@ -42,6 +45,8 @@ def doctor(
         rows = [[_describe_status(check), check.name, check.state] for check in checks]
         console.show_table(["", "check", "state"], rows)
         console.show(NOT_READY if failed else _suggest_command(chosen, nodes, artifacts))
+        for note in notes:
+            console.show(f"First see the note on {note.name} above.")
         for check in failed:
             console.show_line(f"  {check.name}: {check.fix}")
     return NodeError.exit_code if failed else EXIT_OK
@@ -52,6 +57,38 @@ def _run_checks(provider: Provider, nodes: NodeFlags) -> list[Check]:
     if provider.is_local and nodes.provider is None:
         checks.append(Check("cloud", "no token: nodes are local"))
     return checks
+
+
+def _check_releases(provider: Provider, artifacts: Path | None) -> list[Check]:
+    """Return a note if the first run cannot download its releases. It is no failure: other versions may be here."""
+    from lab.kubernetes import Kubernetes
+    from lab.runner.cells import make_cells
+    from lab.runner.prebuild import format_build_time
+    from lab.runner.validation import choose_distro
+
+    kubernetes = Kubernetes(
+        cache=get_cache_folder(),
+        artifacts=artifacts,
+        node_scripts={},
+        progress=console.say,
+        architecture=provider.architecture,
+    )
+    distro = choose_distro(type(provider))
+    cells = make_cells(kubernetes.releases, distro, FIRST_VERSIONS, (), ())
+    missing = [cell for cell in cells if kubernetes.probe_download(cell)]
+    if not missing:
+        return []
+    versions = " and ".join(cell.version for cell in missing)
+    if distro == "k3s":
+        effect = f"a run of {versions} needs a working LAB_K3S_MIRROR, or LAB_ARTIFACTS"
+    else:
+        builds = dict(provider.builds())
+        for cell in missing:
+            builds.update(kubernetes.builds(cell))
+        duration = format_build_time(sum(builds.values()))
+        effect = f"{versions} will be built once, which needs Go and a module proxy; all builds take {duration}"
+    cause = kubernetes.probe_download(missing[0])
+    return [Check("releases", f"{effect} ({cause})", is_warning=True)]
 
 
 def _describe_status(check: Check) -> str:

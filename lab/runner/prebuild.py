@@ -32,9 +32,7 @@ def build_missing(
             needed.update(kubernetes.list_addon_builds(cell))
     if not needed:
         return
-    cpus = os.cpu_count() or 1
-    minutes = max(1, round(sum(needed.values()) / cpus / 60))
-    log(f"one-time build: {', '.join(needed)}; about {minutes} min on {cpus} CPUs")
+    log(f"one-time build: {', '.join(needed)}; {format_build_time(sum(needed.values()))}")
     display = display or Display()
     child = Child(partial(_prepare, provider, display), fork=provider.is_local)
     try:
@@ -49,6 +47,13 @@ def build_missing(
     finally:
         child.stop()
         child.join()
+
+
+def format_build_time(cpu_s: float) -> str:
+    """Say how long builds of so many CPU seconds take on this machine."""
+    cpus = os.cpu_count() or 1
+    minutes = max(1, round(cpu_s / cpus / 60))
+    return f"about {minutes} min on {cpus} CPUs"
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:

@@ -83,7 +83,8 @@ def results(tmp_path):
     ],
     ids=lambda value: value[0] if isinstance(value, list) else "",
 )
-def test_stdout_is_valid_json_with_the_expected_keys(capfd, results, args, keys):
+def test_stdout_is_valid_json_with_the_expected_keys(capfd, monkeypatch, results, args, keys):
+    monkeypatch.setattr("lab.kubernetes.Kubernetes.probe_download", lambda *_: None)
     main([*args, "--json", *(["--results", str(results)] if args[0] in ("plan", "summary", "diff") else [])])
     data = json.loads(capfd.readouterr().out)
     assert keys <= (data[0] if isinstance(data, list) else data).keys()

@@ -106,3 +106,25 @@ def test_a_newer_release_may_be_on_the_server_or_in_the_artifacts(lab, tmp_path,
 
 def test_without_a_server_an_unknown_release_gets_a_warning(lab, dead_server):
     assert "cannot confirm that the release v1.43.12 exists" in lab("plan --versions v1.43.12")
+
+
+def test_doctor_counts_the_builds_of_kubernetes(lab, dead_server, monkeypatch):
+    monkeypatch.setattr("os.cpu_count", lambda: 2)
+    monkeypatch.setattr(LocalProvider, "builds", lambda _: [("the kernel", 460.0)])
+
+    output = lab("doctor")
+
+    assert "all builds take about 18 min" in output
+    assert output.endswith("First see the note on releases above.")
+
+
+def test_doctor_says_that_k3s_has_no_other_source(lab, dead_server, cloud):
+    assert "LAB_K3S_MIRROR" in lab("doctor --allow-from 127.0.0.1")
+
+
+def test_doctor_needs_no_server_for_the_artifacts(lab, dead_server, tmp_path, monkeypatch):
+    for version in ("v1.36.5", "v1.37.1"):
+        (tmp_path / f"hyperkube-{version}-linux-amd64").touch()
+    monkeypatch.setenv("LAB_ARTIFACTS", str(tmp_path))
+
+    assert "releases" not in lab("doctor")

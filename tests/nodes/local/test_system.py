@@ -160,6 +160,7 @@ def test_little_memory_is_a_warning(laptop, tmp_path, monkeypatch, capsys, avail
     laptop.require_ready()
     assert ("up to 5.5 GiB" in capsys.readouterr().out) == (status == "note")
     monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    monkeypatch.setattr("lab.kubernetes.Kubernetes.probe_download", lambda *_: None)
     assert main(["doctor", "--provider", "local"]) == 0
     assert f"{status} memory 5.5 GiB available" in " ".join(capsys.readouterr().out.split())
 
