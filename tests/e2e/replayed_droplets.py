@@ -2,9 +2,10 @@
 
 What the fake k3s measures never counts as a result, so a test of the commands that follow a run needs this instead.
 The account, the plan, the node's lifecycle and the store are the lab's own; only what happens over SSH is replaced.
-The processes of the cells import this module too, so it patches the lab when it is imported.
+A test that runs the lab in its own process calls :func:`patch_lab` instead.
 """
 
+import functools
 import sys
 from contextlib import nullcontext
 
@@ -31,6 +32,7 @@ ABOUT_THE_NODE = (
 )
 
 
+@functools.cache
 def find_reference(version, stage):
     attempts = Store(ROOT / "results/_reference").attempts(stage=stage)
     return max((found for found in attempts if found.cell.label == version), key=lambda found: found.started)
@@ -66,14 +68,22 @@ def collect(stage, context, lab):
             context.save(name, text)
 
 
-firewall._detect_public_ip = lambda: "127.0.0.1"
-provider.POLL_S = resources.POLL_S = 0.01
-provider._wait_for_ssh = lambda host, allowed: None
-provider._detect_engine = lambda host: "kvm"
-provider._set_up = lambda host, files: None
-K3s.install = install
-monitor.watch = lambda stage, context: nullcontext()
-attempt._collect_and_check = collect
+def patch_lab(assign):
+    """Replace what needs a real droplet. ``assign`` is ``setattr``, or that of pytest's ``monkeypatch``."""
+    assign(firewall, "_detect_public_ip", lambda: "127.0.0.1")
+    assign(provider, "POLL_S", 0.01)
+    assign(resources, "POLL_S", 0.01)
+    assign(provider, "_wait_for_ssh", lambda host, allowed: None)
+    assign(provider, "_detect_engine", lambda host: "kvm")
+    assign(provider, "_set_up", lambda host, files: None)
+    assign(K3s, "install", install)
+    assign(monitor, "watch", lambda stage, context: nullcontext())
+    assign(attempt, "_collect_and_check", collect)
+
+
+# The process of a cell imports the main module under the second name.
+if __name__ in ("__main__", "__mp_main__"):
+    patch_lab(setattr)
 
 if __name__ == "__main__":
     sys.exit(main(sys.argv[1:]))
