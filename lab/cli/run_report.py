@@ -66,6 +66,7 @@ class RunReport:
         All of it goes to standard error, because Ctrl-C also ends a program that reads standard output.
         """
         code = _report_error(error)
+        console.progress_display.print_rentals()
         try:
             ending = self.build_ending(read_results(self.plan, self.lab, reused))
         except (ResultsError, OSError) as unreadable:

@@ -25,6 +25,7 @@ from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import ci, diff, diff_text, export, page, pictures, summary, terminal
 from lab.report.analysis import Analysis, build_analyses, format_versions
+from lab.report.news import News
 from lab.report.quantities import classify_change
 from lab.report.selection import StageTable
 from lab.report.selection import select as select_for
@@ -552,7 +553,8 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
     analysis = build_analysis(*read_all(bundled_results.list_article_attempts(), history.read(ROOT / "CLAIM.md")))
-    console.show_table(*terminal.build_effects_table(analysis))
+    (table,) = terminal.build_effects_tables(analysis, News())
+    console.show_table(*table)
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
