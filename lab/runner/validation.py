@@ -130,6 +130,9 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
         expressions = _list_expressions(stage.name, lab)
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
         checks.append(partial(stage.validate, setup))
+        checks += [
+            partial(node_scripts.hash_scripts, stage.scripts, cell.distro, lab.scripts, ()) for cell in plan.cells
+        ]
     return checks
 
 

@@ -128,7 +128,7 @@ def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(expe
     assert list(read_junit().values()) == ["system-out"] * 2
     visible = read_summary().partition("<details>")[0]
     assert "changed since" not in read_summary()
-    assert "`lab run --versions v1.37.1 --stages class`" in visible
+    assert "`lab run --versions v1.37.1 --stages class --provider local`" in visible
     assert not any("v1.37.1" in line and "v1.37.2" in line for line in read_summary().splitlines() if "|" in line)
     capfd.readouterr()
     assert main(["diff", "v1.37.1", "v1.37.2", "--json"]) == 0
@@ -184,7 +184,7 @@ def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags)
 
 def test_the_command_that_repeats_a_stage_does_not_replace_the_junit_report(experiment, node, capfd):
     node.texts = {name: text for name, text in node.texts.items() if name != "cgroups.jsonl"}
-    assert main(["run", "--stages", "class", "--versions", "v1.37.1", "--junit", "claims.xml"]) == 3
+    assert main(["run", "--stages", "class", "--versions", "v1.37.1", "--junit", "claims.xml", "--quick"]) == 3
     _, _, command = capfd.readouterr().out.partition("measure what is missing.")
     assert "--stages class" in command
     assert "--junit" not in command

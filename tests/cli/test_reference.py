@@ -126,7 +126,7 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
-    assert "Set aside: 5 attempts of the reference with other inputs (param/pairs)." in lab(capfd, "summary")
+    assert "Set aside: 5 attempts of the reference with other inputs (--reps)." in lab(capfd, "summary")
     assert "5 attempts of the reference" in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")
@@ -232,7 +232,8 @@ def test_the_retry_does_not_fill_a_failed_version_from_the_reference(experiment,
     bundled_results.ship(Path("measured"), Path("results"))
     fail_to_install(node, "v1.37.2")
 
-    assert "--missing" not in lab(capfd, *both, code=EXIT_NODE).partition("Next:")[2]
+    assert "--missing" in lab(capfd, *both, code=EXIT_NODE).partition("Next:")[2]
+    assert lab(capfd, *both, "--missing", "--dry-run").startswith("v1.37.2: class (not measured yet)")
 
 
 @pytest.mark.matrix

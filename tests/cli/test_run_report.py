@@ -133,8 +133,8 @@ def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, c
 @pytest.mark.parametrize(
     ("flags", "expected"),
     [
-        (["--reps", "2", "--results", "my results"], ["--reps", "2", "--results", "my results"]),
-        (["--quick", "--quiet"], ["--quick"]),
+        (["--reps", "2", "--results", "my results"], ["--missing", "--reps", "2", "--results", "my results"]),
+        (["--quick", "--quiet"], ["--quick", "--quiet"]),
     ],
 )
 def test_an_unknown_verdict_ends_with_the_command_that_measures_it(experiment, node, capfd, flags, expected):

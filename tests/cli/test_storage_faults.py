@@ -27,7 +27,7 @@ def test_a_read_only_results_folder_is_found_before_a_node_boots(experiment, nod
     monkeypatch.setattr(tempfile, "TemporaryFile", fail_with(errno.EROFS))
     assert main(RUN) == 5
     assert node.count_nodes() == 0
-    [error] = capfd.readouterr().err.splitlines()
+    error, *_ = capfd.readouterr().err.splitlines()
     assert error.startswith(f"error: {experiment.folder}: {os.strerror(errno.EROFS)}")
     assert "permissions" in error
 
@@ -37,7 +37,8 @@ def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, 
         patch.setattr(shutil, "copyfile", fail_with(errno.ENOSPC))
         assert main(RUN) == 5
     errors = capfd.readouterr().err
-    assert errors.count("\n") == 1
+    assert errors.count("error:") == 1
+    assert "--missing" in errors.splitlines()[-1]
     assert f"class: {os.strerror(errno.ENOSPC)}" in errors
     assert "free disk space" in errors
     assert node.count_nodes() == 1

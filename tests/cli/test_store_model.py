@@ -68,14 +68,30 @@ class Measured:
         return self.reps, self.request
 
 
+def choose(stored, request=None):
+    """Return an attempt for each engine and version: the user's newest with this request, or else the newest."""
+    newest_first = sorted(stored, key=lambda attempt: (attempt.is_reference, -attempt.serial))
+    fitting = [attempt for attempt in newest_first if not attempt.is_reference and attempt.request == request]
+    by_key = {}
+    for attempt in fitting + newest_first:
+        by_key.setdefault((attempt.engine, attempt.version), attempt)
+    return list(by_key.values())
+
+
+def choose_own(stored, request):
+    return [attempt for attempt in choose(stored, request) if not attempt.is_reference]
+
+
 def predict(stored, request):
     """Return the attempts to show, best first, or None if the user's own have different inputs."""
-    by_key = {}
-    for attempt in sorted(stored, key=lambda attempt: (attempt.is_reference, -attempt.serial)):
-        by_key.setdefault((attempt.engine, attempt.version), attempt)
+    chosen = []
+    for engine in {attempt.engine for attempt in stored}:
+        table = [attempt for attempt in stored if attempt.engine == engine]
+        best = choose(table, request)
+        chosen += choose(table) if len({each.inputs for each in best if not each.is_reference}) > 1 else best
     has_own = any(not attempt.is_reference for attempt in stored)
     shown = []
-    for attempt in by_key.values():
+    for attempt in sorted(chosen, key=lambda attempt: (attempt.is_reference, -attempt.serial)):
         fits = all(other.inputs == attempt.inputs for other in shown if other.engine == attempt.engine)
         if not attempt.is_reference and not fits:
             return None
@@ -207,7 +223,7 @@ class Team(RuleBasedStateMachine):
 
         code, _ = self.lab("summary", folder, "--add", self.root / other / "results")
 
-        if after is None or self.would_displace(person, after, request):
+        if after is None or self.would_displace(person, new, after, request):
             assert code == EXIT_RESULTS
             assert read_files(folder / "results") == files
         else:
@@ -215,13 +231,14 @@ class Team(RuleBasedStateMachine):
             self.stored[person] |= new
         self.check(person)
 
-    def would_displace(self, person, after, request):
-        own = sorted((attempt for attempt in self.stored[person] if not attempt.is_reference), key=lambda a: a.serial)
-        before = {(attempt.engine, attempt.version): attempt.request for attempt in own}
+    def would_displace(self, person, new, after, request):
+        before = choose_own(self.stored[person], request)
         added = [attempt for attempt in after if not attempt.is_reference]
         if not before and added and all(attempt.request != request for attempt in added):
             return any(attempt.request == request for attempt in predict(self.list_all(person), request))
-        return any(before.get((new.engine, new.version)) == request != new.request for new in after)
+        fitting = {(old.engine, old.version): old.serial for old in before if old.request == request}
+        others = [attempt for attempt in choose_own(new, request) if attempt.request != request]
+        return any(fitting.get((other.engine, other.version), other.serial) < other.serial for other in others)
 
     @rule(person=people)
     def merge(self, person):
@@ -257,8 +274,9 @@ class Team(RuleBasedStateMachine):
         self.check_summary(folder, marks, shown[0])
         self.check_export(folder, marks)
         self.check_diff(folder, shown)
-        self.check_missing(folder, shown)
-        self.check_experiments(folder, shown)
+        measured = choose_own(stored, read_request(folder))
+        self.check_missing(folder, measured)
+        self.check_experiments(folder, shown, measured)
         assert read_files(folder / "results/_reference") == reference
         return True
 
@@ -306,11 +324,11 @@ class Team(RuleBasedStateMachine):
             judgements = {(*find_serials(judgement["reason"]), judgement["reference"]) for judgement in json.loads(out)}
             assert judgements == {(attempt.serial, attempt.is_reference) for attempt in reusable}
 
-    def check_experiments(self, folder, shown):
+    def check_experiments(self, folder, shown, measured):
         """`make experiments` puts the user's own attempt beside the most comparable one of the earlier version."""
         old, new = VERSIONS
         wanted = (3, read_request(folder))
-        own = [attempt for attempt in shown if (attempt.engine, attempt.version) == ("none", new)]
+        own = [attempt for attempt in measured if (attempt.engine, attempt.version) == ("none", new)]
         own = [attempt for attempt in own if attempt.inputs == wanted and not attempt.is_reference]
         with contextlib.chdir(folder):
             (job,), _ = plan_jobs([new], plan_run)

@@ -26,6 +26,7 @@ EARLIER = {
     "0.14.0": "f52ea037",
     "0.14.1": "29dace80",
     "0.14.2": "c60a9abd",
+    "0.14.3": "235f787d",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER

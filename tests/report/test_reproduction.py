@@ -23,7 +23,8 @@ FIXED = "v1.37.1"
 FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
 ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
 WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
-WITHOUT_CPU = "`--stage class,kernel,quota,eviction`"
+WITHOUT_CPU = "the QoS class, the kernel's settings, the quota's answer and the eviction order"
+OTHER_STAGES = "`--stage class,kernel,quota,eviction`"
 
 
 @pytest.fixture(scope="module")
@@ -126,7 +127,7 @@ def test_a_single_stage(reference):
     (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
     assert " ".join(list_sentences(analysis)) == (
         "The one measured finding of the article was reproduced: the share of CPU on v1.34.12. "
-        f"Not measured: {WITHOUT_CPU}."
+        f"Not measured: {OTHER_STAGES}."
     )
 
 
@@ -139,7 +140,7 @@ def test_only_a_fixed_version(reference):
 
 def test_a_stage_that_only_the_fixed_version_has(reference):
     sentences = say(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
-    assert sentences[-1] == f"Not measured on a version with the bug: {WITHOUT_CPU}."
+    assert sentences[-1] == f"Not measured on a version with the bug: {OTHER_STAGES}."
 
 
 def test_a_version_with_the_fix_off_has_the_bug(reference):
@@ -162,7 +163,7 @@ def test_the_reference_never_fills_a_gap(reference):
     (own, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
     assert describe_for_report(own).startswith(
         "**The one measured finding of the article was reproduced: the share of CPU on v1.34.12.** "
-        f"Not measured: {WITHOUT_CPU}."
+        f"Not measured: {OTHER_STAGES}."
     )
     assert [describe_for_report(other) for other in others] == [""]
 

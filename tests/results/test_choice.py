@@ -81,7 +81,7 @@ def test_the_users_own_of_different_inputs_are_refused(lab):
     old = measure(lab, OLD, day=1)
     new = measure(lab, day=2, inputs=ONE_REPETITION)
 
-    expected = f"{format_attempt(old)} differs from {format_attempt(new)} in param/rep"
+    expected = f"{format_attempt(old)} differs from {format_attempt(new)} in --reps"
     with pytest.raises(ResultsError, match=expected.replace(" ", r"\s+")):
         require_same_inputs(list_chosen(lab), lab.experiment)
 
