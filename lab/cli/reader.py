@@ -152,7 +152,10 @@ class Reader:
             return []
         from lab.cli.run_again import advise
 
-        return advise(unfinished, "To measure what changed or failed", self._build_flags(store), self._nodes)
+        lines = advise(unfinished, "To measure what changed or failed", self._build_flags(store), self._nodes)
+        if lines and (self._claims.errors or self._claims.state != "clean"):
+            lines.insert(0, "A run needs a valid CLAIM.md that is committed, so commit yours first.")
+        return lines
 
     def _build_flags(self, store: Store) -> Flags:
         from lab.cli.run_options import Flags

@@ -32,16 +32,20 @@ def explain_refusal(error: MixedInputsError, flags: Flags, nodes: NodeFlags | No
     if len(tables) < len(error.tables):
         lines.append(_MOVE_THEM)
     attempts = [attempt for table in tables for attempt in table]
-    return "\n".join(lines + advise(attempts, "To measure the outdated results again", flags, nodes))
+    # Of two commands, the first would end with the refusal again.
+    lines += advise(attempts, "To measure the outdated results again", flags, nodes, fills_gaps=True)
+    return "\n".join(lines)
 
 
-def advise(attempts: Sequence[Attempt], purpose: str, flags: Flags, nodes: NodeFlags | None) -> list[str]:
+def advise(
+    attempts: Sequence[Attempt], purpose: str, flags: Flags, nodes: NodeFlags | None, *, fills_gaps: bool = False
+) -> list[str]:
     """Return sentences and commands that measure those of the attempts again that are not current.
 
     ``flags`` and ``nodes`` are those of the user's command; ``nodes`` is None if it only reads results.
     """
     lines = []
-    for rerun in plan_reruns(filter(_can_repeat, attempts), skips_current=True):
+    for rerun in plan_reruns(filter(_can_repeat, attempts), fills_gaps=fills_gaps):
         lines += _describe_rerun(rerun, purpose, flags, nodes)
     return lines
 

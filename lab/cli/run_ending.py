@@ -17,7 +17,7 @@ from lab.results.reading import Reading
 from lab.results.store import Attempt
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import assess_plan
+from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
 REPAIR = "remove the cause above, and measure what is missing."
@@ -43,36 +43,39 @@ class RunEnding:
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
         complete = [reading for reading in self.readings if reading.is_complete]
-        names = {stage for _, stage in list_unmeasured(complete, self.plan)}
-        if not names:
+        unfinished = list_unmeasured(complete, self.plan)
+        if not unfinished:
             return []
+        names = {stage for _, stage in unfinished}
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
-        if self.flags.quick or not all(reading.is_counted for reading in self.readings):
-            # --missing reuses only attempts that count.
-            flags = run_again.narrow(self.flags, stages)
-        elif self._is_all_reusable():
-            return [
-                "Nothing is missing, because your earlier results still count.",
-                f"To replace them anyway, repeat the run with --stages {','.join(stages)}.",
-            ]
-        else:
-            flags = replace(self.flags, missing=True)
+        flags = self.flags
         if not flags.is_remote and any(map(_was_starved_beside_others, self.readings)):
             flags = replace(flags, parallel=1)
-        arguments = run_again.list_arguments(flags, self.nodes, self.lab.provider.name)
-        return [f"Next: {advice}", run_again.format_command(arguments)]
+        repetition = self._format_command(run_again.narrow(flags, stages))
+        if flags.quick or not all(reading.is_counted for reading in self.readings):
+            # --missing reuses only attempts that count.
+            return [f"Next: {advice}", repetition]
+        reusable = self._find_reusable()
+        earlier = [place for place in unfinished if place in reusable]
+        lines = _describe_stages("Your earlier results still count for", earlier)
+        if earlier == unfinished:
+            return [*lines, f"To replace them anyway, run: {repetition.strip()}"]
+        return [*lines, f"Next: {advice}", self._format_command(replace(flags, missing=True))]
 
     def advise_cost(self, dollars: float) -> list[str]:
         """Return the lines with the command whose ``--max-cost`` allows this estimate."""
         limit = math.ceil(dollars * 100) / 100
-        allowed = replace(self, flags=replace(self.flags, max_cost=limit))
-        return allowed.advise(f"if you accept about ${limit:.2f}, raise the limit.")
+        command = self._format_command(replace(self.flags, max_cost=limit))
+        return [f"Next: if you accept about ${limit:.2f}, raise the limit.", command]
 
-    def _is_all_reusable(self) -> bool:
+    def _format_command(self, flags: Flags) -> str:
+        return run_again.format_command(run_again.list_arguments(flags, self.nodes, self.lab.provider.name))
+
+    def _find_reusable(self) -> set[tuple[Cell, str]]:
         # The run may have ended because its provider cannot be reached.
         with suppress(LabError, OSError):
-            return all(standing.is_reusable for standing in assess_plan(self.plan, self.lab))
-        return False
+            return {(attempt.cell, attempt.stage) for attempt in list_reusable(assess_plan(self.plan, self.lab))}
+        return set()
 
 
 def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:

@@ -116,8 +116,8 @@ class RunReport:
         with_earlier = _select_containing(analyses, readings)
         self._show_run(with_earlier or alone, self._find_news(readings, selection), ending, reused)
         self._describe_summary(analyses, selection, readings)
-        if with_earlier and not next_step:
-            next_step = reader.advise(with_earlier[0], self.lab.store)
+        if analyses and not next_step and not self._is_silent():
+            next_step = reader.advise((with_earlier or analyses)[0], self.lab.store)
         self._show_lines(next_step or self._suggest_next_step())
 
     def _analyze_alone(self, readings: Sequence[Reading]) -> list[Analysis]:
@@ -125,7 +125,8 @@ class RunReport:
         experiment = self.lab.experiment
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in self.lab.claims.claims if claim.stage in stages]
-        return build_analyses(group_attempts(readings, experiment), claims, experiment)
+        analyses = build_analyses(group_attempts(readings, experiment), claims, experiment)
+        return [replace(analysis, is_one_run=True) for analysis in analyses]
 
     def _find_news(self, readings: Sequence[Reading], selection: Selection) -> News:
         experiment = self.lab.experiment
@@ -189,7 +190,7 @@ class RunReport:
 
     def _suggest_next_step(self) -> list[str]:
         """Return the advice after a complete run, and a command that follows it."""
-        if self.flags.as_json and self.flags.quiet:
+        if self._is_silent():
             return []
         location = self._list_location_arguments()
         is_quick = self.plan.options.quick
@@ -214,6 +215,9 @@ class RunReport:
         if results.resolve() != self.lab.experiment.results.resolve():
             arguments += ["--results", str(results)]
         return arguments
+
+    def _is_silent(self) -> bool:
+        return self.flags.as_json and self.flags.quiet
 
     def _is_brief(self) -> bool:
         return self._is_article() and not is_verbose()

@@ -26,7 +26,7 @@ SETUP = {
 
 
 def read_scripts(folder: Path | None = None) -> dict[str, str]:
-    """Return the scripts of a folder by name, by default those in use. An editor's own files are left out."""
+    """Return the scripts of a folder by name, by default those in use. Backups and binary files are left out."""
     scripts = {}
     for path in sorted((folder or FOLDER).glob("[!.#]*[!~]")):
         if not path.is_file():
@@ -34,6 +34,8 @@ def read_scripts(folder: Path | None = None) -> dict[str, str]:
         try:
             scripts[path.name] = path.read_text(encoding="utf-8")
         except UnicodeDecodeError as error:
+            if path.suffix not in (".py", ".sh"):
+                continue
             raise UsageError(f"{path} is not UTF-8 text: save it in that encoding, or move it away") from error
     return scripts
 

@@ -26,7 +26,6 @@ from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import Reading
-from lab.results.standing import State
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -81,6 +80,8 @@ class Analysis:
     heading: str = ""
     warnings: Sequence[str] = ()
     """What errors in the experiment's files leave undecided."""
+    is_one_run: bool = False
+    """Whether it leaves out earlier results, and so cannot tell what was never measured."""
     focus: Sequence[Cell] = ()
     """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
 
@@ -262,9 +263,10 @@ class Analysis:
         return " ".join(sentences)
 
     def list_unfinished(self) -> list[Reading]:
-        """Return the changed and the failed attempts, with those that only their release sets apart from these."""
+        """Return the attempts of this owner and environment whose table has a changed or failed one."""
         groups = [group for group in (self.group, *self.others) if group.origin == self.group.origin]
-        return [attempt for group in groups for attempt in group.select_attempts(State.CHANGED, State.FAILED)]
+        tables = [table for group in groups for table in group.comparisons.values() if table.is_unfinished]
+        return [attempt for table in tables for attempt in table.attempts]
 
     def suggest_missing(self) -> str:
         """Return a sentence with the command that measures the changed and failed stages; empty if there are none."""

@@ -48,7 +48,7 @@ class News:
                     label = strip_markup(claim.effect.label)
                     lines.append(f'With the previous inputs, "{label}" was {before} on {name_exactly(attempt.cell)}.')
         if is_marked:
-            lines.insert(0, f"{MARK} Measured in this run. The other values are from your earlier runs.")
+            lines.insert(0, f"{MARK} From this run. The other values are from your earlier runs.")
         return lines
 
     def _has_earlier_results(self, analysis: Analysis) -> bool:

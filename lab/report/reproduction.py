@@ -62,7 +62,7 @@ def list_sentences(analysis: Analysis) -> list[str]:
         sentences.append(f"Unknown: {_name(unknown)}.")
     if edited := _select(results, None):
         sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
-    return sentences + _list_unmeasured(results)
+    return sentences if analysis.is_one_run else sentences + _list_unmeasured(results)
 
 
 def _list_results(analysis: Analysis) -> list[Result]:

@@ -61,10 +61,10 @@ def has_upgrade_path(attempt: Attempt) -> bool:
     return bool(recover_path(read_steps(attempt), attempt.cell))
 
 
-def plan_reruns(attempts: Iterable[Attempt], *, skips_current: bool) -> list[Rerun]:
+def plan_reruns(attempts: Iterable[Attempt], *, fills_gaps: bool = False) -> list[Rerun]:
     """Return as few commands as possible. Each stage keeps the sampling of its newest attempt.
 
-    Stages with different cells can share a command only if that ``skips_current`` results, as ``--missing`` does.
+    Stages with different cells share a command only if that ``fills_gaps``: it also measures the other combinations.
     """
     ranked = sorted(attempts, key=rank)
     by_environment = group_pairs(((get_facts(attempt), attempt.cell.distro), attempt) for attempt in ranked)
@@ -72,14 +72,14 @@ def plan_reruns(attempts: Iterable[Attempt], *, skips_current: bool) -> list[Rer
     for members in by_environment.values():
         by_stage = group_pairs((attempt.stage, attempt) for attempt in members)
         single = [_plan_stage(by_stage[stage]) for stage in by_name if stage in by_stage]
-        reruns += _merge(single, skips_current)
+        reruns += _merge(single, fills_gaps)
     return reruns
 
 
 def advise_rerun(attempts: Sequence[Attempt], *flags: str) -> str:
     """Return the end of a report's sentence that says how to measure attempts again."""
     plain = [attempt for attempt in attempts if not has_upgrade_path(attempt)]
-    reruns = plan_reruns(plain, skips_current="--missing" in flags)
+    reruns = plan_reruns(plain)
     commands = [f"`{rerun.format_command(*flags)}`" for rerun in reruns]
     if len(plain) < len(attempts):
         commands.append("your `lab run --path` again")
@@ -105,12 +105,12 @@ def _plan_stage(ranked: Sequence[Attempt]) -> Rerun:
     )
 
 
-def _merge(reruns: Sequence[Rerun], skips_current: bool) -> list[Rerun]:
+def _merge(reruns: Sequence[Rerun], fills_gaps: bool) -> list[Rerun]:
     merged: list[Rerun] = []
     for rerun in reruns:
         for index, other in enumerate(merged):
             has_same_sampling = all(other.sampling.get(flag, value) == value for flag, value in rerun.sampling.items())
-            if has_same_sampling and (skips_current or other.cells == rerun.cells):
+            if has_same_sampling and (fills_gaps or other.cells == rerun.cells):
                 merged[index] = Rerun(
                     provider=rerun.provider,
                     cells=sorted({*other.cells, *rerun.cells}, key=get_sort_key),

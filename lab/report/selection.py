@@ -61,9 +61,10 @@ class StageTable:
         """The inputs that were edited since the measurement."""
         return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
 
-    def select_attempts(self, *states: State) -> list[Reading]:
-        """Return the attempts that are in one of these states."""
-        return [standing.attempt for standing in self.standings if standing.attempt and standing.state in states]
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether one of its attempts is changed or failed."""
+        return any(standing.state in (State.CHANGED, State.FAILED) for standing in self.standings)
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
@@ -154,10 +155,6 @@ class Group:
         for comparison in self.comparisons.values():
             attempts.extend(comparison.attempts)
         return attempts
-
-    def select_attempts(self, *states: State) -> list[Reading]:
-        """Return the attempts of all stages that are in one of these states."""
-        return [attempt for table in self.comparisons.values() for attempt in table.select_attempts(*states)]
 
     @property
     def cells(self) -> list[Cell]:
@@ -282,7 +279,7 @@ def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> li
 
 
 def _rank_table(table: StageTable) -> tuple[object, ...]:
-    is_of_other_release = bool(table.select_attempts(State.OTHER_RELEASE))
+    is_of_other_release = any(standing.has_other_release for standing in table.standings)
     return bool(table.missed_changes), is_of_other_release, min(map(rank, table.attempts))
 
 

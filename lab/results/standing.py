@@ -38,6 +38,8 @@ class Standing:
     attempt: Reading | None = None
     changes: tuple[str, ...] = ()
     """The user's inputs that differ, by their names in a stamp."""
+    has_other_release: bool = False
+    """Whether this release would measure it differently, even if another state comes first."""
     is_reusable: bool = False
     """Whether `lab run --missing` keeps the attempt."""
 
@@ -63,11 +65,22 @@ def assess(
         difference = compare_with_today(attempt, experiment)
     else:
         difference = compare(identify(attempt, experiment), planned)
+    has_other_release = bool(difference.release or difference.setup)
+    is_reusable = False
     if difference.inputs:
-        return Standing(cell=cell, stage=stage, state=State.CHANGED, attempt=attempt, changes=difference.inputs)
-    if not attempt.is_complete:
-        return Standing(cell=cell, stage=stage, state=State.FAILED, attempt=attempt)
-    state = State.OTHER_RELEASE if difference.release or difference.setup else State.CURRENT
-    # An upgrade of the lab alone costs no measurement.
-    is_reusable = not difference.setup and revisions.find_revision(attempt) <= revisions.CURRENT
-    return Standing(cell=cell, stage=stage, state=state, attempt=attempt, is_reusable=is_reusable)
+        state = State.CHANGED
+    elif not attempt.is_complete:
+        state = State.FAILED
+    else:
+        state = State.OTHER_RELEASE if has_other_release else State.CURRENT
+        # An upgrade of the lab alone costs no measurement.
+        is_reusable = not difference.setup and revisions.find_revision(attempt) <= revisions.CURRENT
+    return Standing(
+        cell=cell,
+        stage=stage,
+        state=state,
+        attempt=attempt,
+        changes=difference.inputs,
+        has_other_release=has_other_release,
+        is_reusable=is_reusable,
+    )

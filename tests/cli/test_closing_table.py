@@ -9,7 +9,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.core import node_scripts
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
+from lab.core.model import EXIT_FALSIFIED, EXIT_NODE, EXIT_OK, EXIT_RESULTS, EXIT_USAGE, NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 from tests.cli.test_current_results import edit
 from tests.cli.test_reference import lab
@@ -34,7 +34,7 @@ def scripts(experiment):
 def test_one_version_again_keeps_the_other_and_shows_the_previous_value(measured, node, capfd):
     node.texts_by_version["v1.37.2"] = UNFIXED_TEXTS
     assert "Its class Burstable BestEffort * (was Burstable)" in lab(capfd, *RUN, "v1.37.2", code=EXIT_FALSIFIED)
-    assert "Its class Burstable * BestEffort * Measured in this run" in lab(capfd, *RUN, "v1.37.1", code=EXIT_OK)
+    assert "Its class Burstable * BestEffort * From this run" in lab(capfd, *RUN, "v1.37.1", code=EXIT_OK)
     assert "Its class Burstable BestEffort Verdict" in lab(capfd, "summary")
 
 
@@ -64,12 +64,12 @@ def test_the_plan_gives_the_reason_for_each_stage(measured, capfd):
     assert [row["state"] for row in json.loads(capfd.readouterr().out)["missing"]] == ["changed", "missing", "missing"]
 
 
-def test_the_command_after_a_cost_limit_works(experiment, node, capfd):
+def test_the_command_after_a_cost_limit_works(measured, node, capfd):
     node.price = Decimal(7)
     output = lab(capfd, *RUN, BOTH, "--max-cost", "0.01", code=EXIT_USAGE)
-    assert node.count_nodes() == 0
-    assert main(shlex.split(output.rpartition(" lab ")[2])) == EXIT_OK
     assert node.count_nodes() == 2
+    assert main(shlex.split(output.rpartition(" lab ")[2])) == EXIT_OK
+    assert node.count_nodes() == 4
 
 
 @pytest.mark.parametrize(("name", "code"), [("kubelet_start.sh", EXIT_RESULTS), ("k3s_start.sh", 0), ("hog.py", 0)])
@@ -97,3 +97,17 @@ def test_the_list_of_shipped_scripts_is_current():
     shipped = node_scripts.read_scripts()
     assert set(node_scripts.SHIPPED.read_text().split()[1::2]) == shipped.keys()
     assert not node_scripts.find_edited(shipped), "see 'Change what a stage does' in CONTRIBUTING.md"
+
+
+def test_the_summary_asks_for_a_commit_before_a_new_claim_is_measured(experiment, measured, capfd):
+    later = CLAIM.replace("is-burstable", "later")
+    experiment.write(later, commit=False)
+    assert "commit yours first" in lab(capfd, "summary")
+    experiment.write(later)
+    assert "commit yours first" not in lab(capfd, "summary")
+
+
+def test_a_lost_repetition_says_that_the_earlier_result_counts(measured, node, capfd):
+    node.fails = NodeError("no boot")
+    output = lab(capfd, *RUN, "v1.37.1", code=EXIT_NODE)
+    assert "still count for v1.37.1: class. To replace them anyway, run: lab run --versions v1.37.1" in output
