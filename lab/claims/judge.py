@@ -42,6 +42,8 @@ class Judged:
     view: Mapping[str, Any] | None
     problem: str
     judgements: tuple[Judgement, ...]
+    cause: str = ""
+    """Why values are missing: the problem, or else what the observation shows."""
 
 
 def judge(
@@ -82,7 +84,7 @@ def judge(
                 judgement = _allow_for(disturbance, judgement, verdicts)
             warning = write_warning(claim, stage, pods, steps)
             judgements.append(add_warning(judgement, warning))
-    return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements))
+    return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
 
 
 def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:

@@ -25,6 +25,8 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
     if not with_values:
         for text in explain_gates(analysis.group.cells):
             console.show(f"{text}.")
+    for text in analysis.list_substituted_keys():
+        console.show(f"Not as written: {text}.")
     for text in analysis.list_failed_stages():
         console.show(f"The stage {text}")
 

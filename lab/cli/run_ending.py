@@ -20,6 +20,7 @@ from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
+CORRECT = "correct the pods or the claims. The same files would give the same result."
 REPAIR = "remove the cause above, and measure what is missing."
 
 
@@ -40,12 +41,19 @@ class RunEnding:
         lines = _describe_stages("Stored for", in_order) or ["Nothing was measured."]
         return lines + _describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
 
+    def describe_failures(self) -> list[str]:
+        """Return the causes of the failed stages, for an ending without a table."""
+        failed = [reading for reading in self.readings if reading.problem]
+        return [f"The stage {reading.stage} failed on {reading.cell.label}: {reading.problem}" for reading in failed]
+
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
         complete = [reading for reading in self.readings if reading.is_complete]
         unfinished = list_unmeasured(complete, self.plan)
         if not unfinished:
             return []
+        if len(unfinished) == sum(reading.would_fail_again for reading in self.readings):
+            return [f"Next: {CORRECT}"]
         names = {stage for _, stage in unfinished}
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
         flags = self.flags

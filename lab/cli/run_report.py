@@ -76,7 +76,7 @@ class RunReport:
         if not advice and not self.flags.quick:
             command = run_again.format_command(["summary", *self._list_location_arguments()])
             advice = ["Next: all stages are stored, so write the summary.", command]
-        console.note("\n".join([*ending.describe_progress(), *advice]))
+        console.note("\n".join([*ending.describe_failures(), *ending.describe_progress(), *advice]))
         return code
 
     def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
@@ -150,6 +150,8 @@ class RunReport:
             if not self.flags.as_json:
                 self._show_analysis(analysis, news, readings)
             self._say(closing.format_totals(analysis))
+        if self.flags.as_json:
+            self._show_lines(ending.describe_failures())
         if list_unmeasured(readings, self.plan) or len(reused) == len(readings):
             self._show_lines(ending.describe_progress())
         if reused:
@@ -282,13 +284,10 @@ def _show_stage(analysis: Analysis, stage: str) -> None:
 
 
 def _list_notes(analysis: Analysis, stage: str) -> list[str]:
-    """List the notes of a stage, without a problem that the table of verdicts gives as a reason."""
+    """List the notes of a stage, without its problem, which follows the table."""
     comparison = analysis.group.comparisons[stage]
-    attempts = []
-    for attempt in comparison.attempts:
-        is_reason = any(judgement.reason == attempt.problem for judgement in attempt.judgements)
-        attempts.append(replace(attempt, problem="") if is_reason else attempt)
-    return list_notes(analysis, replace(comparison, attempts=tuple(attempts)))
+    attempts = tuple(replace(attempt, problem="") for attempt in comparison.attempts)
+    return list_notes(analysis, replace(comparison, attempts=attempts))
 
 
 def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], *, with_notes: bool) -> None:
@@ -305,7 +304,8 @@ def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], *, with_no
 
 def _show_warnings(attempt: Reading) -> None:
     warnings = list_pod_warnings(attempt.raw())
-    if not warnings:
+    # The problem of a pod that cannot start already quotes Kubernetes.
+    if not warnings or (attempt.problem and attempt.would_fail_again):
         return
     console.show(f"Messages from Kubernetes in the {attempt.stage} stage on {attempt.cell.label}:", "bold")
     _show_list(warnings[:MAX_WARNINGS])

@@ -44,6 +44,8 @@ class Case(TemplateCase, frozen=True):
     spec: JSON | None = None
     metadata: JSON = field(default_factory=dict)
     objects: tuple[JSON, ...] = ()
+    written_keys: tuple[str, ...] = ()
+    """The keys of its table, and those of the load of its first container."""
     origin: str = ""
     """The kind, name and location of its manifest."""
     location: tuple[str, int] | None = None
@@ -74,15 +76,24 @@ class Case(TemplateCase, frozen=True):
         return [container["name"] for container in list_containers(spec)]
 
     @property
-    def allocated_mib(self) -> int:
-        """The memory that the containers and sidecars of the running pod allocate."""
+    def running_containers(self) -> list[str]:
+        """The names of the containers and sidecars."""
         spec = self.spec or {}
         finished = []
         for container in spec.get("initContainers") or ():
             if container.get("restartPolicy") != "Always":
                 finished.append(container["name"])
-        running = [name for name in self.containers if name not in finished]
-        return sum(self.get_load(name).memory_mib for name in running)
+        return [name for name in self.containers if name not in finished]
+
+    @property
+    def allocated_mib(self) -> int:
+        """The memory that the containers and sidecars of the running pod allocate."""
+        return sum(self.get_load(name).memory_mib for name in self.running_containers)
+
+    @property
+    def is_placed(self) -> bool:
+        """Whether the pod is meant to reach the node."""
+        return self.scheduled or self.bound
 
     def get_load(self, container: str) -> Load:
         """Return the load of a container."""
@@ -114,6 +125,7 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
     case = replace(
         Case(**fields),
         name=table.get("name", name),
+        written_keys=tuple(table),
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,
@@ -128,7 +140,7 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
     if first in loads:
         if conflicts := table.keys() & Load.__struct_fields__:
             raise UsageError(f"{key}.{min(conflicts)}: conflicts with load.{first}; move it there")
-        case = replace(case, **asdict(loads[first]))
+        case = replace(case, **asdict(loads[first]), written_keys=(*table, *table["load"][first]))
     if any(load.write_path != "/" and not load.write_mib for load in case.list_loads()):
         raise UsageError(f"{key}: write_path has no effect without write_mib; add it")
     return _fill_sparse_files(case)

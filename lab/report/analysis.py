@@ -25,7 +25,7 @@ from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_name
 from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
-from lab.results.reading import Reading
+from lab.results.reading import SUBSTITUTED_KEYS, Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -225,21 +225,28 @@ class Analysis:
         return cells
 
     def list_changes(self) -> list[str]:
-        """Describe the inputs that were edited since their stage was measured."""
+        """Describe the inputs that were edited since their stage was measured, or that it did not honour."""
         lines = []
         for stage, comparison in self.group.comparisons.items():
             if comparison.changes:
                 inputs = ", ".join(_format_input(name) for name in comparison.changes)
                 lines.append(f"changed since {stage} was measured: {inputs}")
+            for change in comparison.missed_changes:
+                if change.invalidates:
+                    lines.append(f"an earlier release did not measure your pods as written: {change.before}")
         return lines
 
+    def list_substituted_keys(self) -> list[str]:
+        """Describe the keys of cases.toml that a stage did not honour."""
+        lines = [line for attempt in self.group.attempts for line in attempt.extra.get(SUBSTITUTED_KEYS, ())]
+        return list(dict.fromkeys(lines))
+
     def list_failed_stages(self) -> list[str]:
-        """Describe the stages that failed without making a claim UNKNOWN."""
+        """Describe the stages that failed, unless a verdict gives the cause."""
         lines = []
         for attempt in self.group.attempts:
-            verdicts = [judgement.verdict for judgement in attempt.judgements]
-            if attempt.problem and Verdict.UNKNOWN not in verdicts:
-                problem = textwrap.shorten(attempt.problem, MAX_REASON_CHARS)
+            if attempt.problem and not any(attempt.problem in judgement.reason for judgement in attempt.judgements):
+                problem = " ".join(attempt.problem.split())
                 lines.append(f"{attempt.stage} failed on {attempt.cell.label}: {problem}")
         return lines
 

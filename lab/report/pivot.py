@@ -15,7 +15,8 @@ from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid, fits_page
 from lab.report.published import Points
 from lab.report.versions import name_cells
-from lab.stages.common.tables import Entry, Section, Table
+from lab.results.reading import Reading
+from lab.stages.common.tables import UNKNOWN, Entry, Section, Table
 
 Key = TypeVar("Key")
 Row = tuple[str, ...]
@@ -40,6 +41,8 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
             continue
         points = article_values.get_points(attempt.cell) if has_same_pods else {}
         for table in _list_tables(analysis, stage, attempt.observation):
+            if not attempt.is_complete and _has_no_result(table, attempt, analysis):
+                continue
             by_cell = tables.setdefault((table.section, table.index), {})
             by_cell[attempt.cell] = _add_published(table, stage, points)
     grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
@@ -52,6 +55,14 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
         if grid.columns:
             grids[section].append(grid)
     return grids
+
+
+def _has_no_result(table: Table, attempt: Reading, analysis: Analysis) -> bool:
+    """Return whether a table would only repeat that a stage has failed."""
+    if table.section == "diagnostics":
+        return False
+    values = analysis.stages[attempt.stage].values(attempt.observation)
+    return all(value.value is None for value in values) or all(entry.text == UNKNOWN for entry in table.entries)
 
 
 def _add_published(table: Table, stage: str, points: Points) -> Table:

@@ -29,7 +29,7 @@ from lab.results.identity.compare import Identity, name_inputs
 from lab.results.identity.revisions import RevisionChange, mark_changes
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading
-from lab.results.standing import Standing, State, assess
+from lab.results.standing import Standing, assess
 from lab.results.store import QUICK_RUN, Attempt
 
 
@@ -63,8 +63,8 @@ class StageTable:
 
     @property
     def is_unfinished(self) -> bool:
-        """Whether one of its attempts is changed or failed."""
-        return any(standing.state in (State.CHANGED, State.FAILED) for standing in self.standings)
+        """Whether one of its attempts should be measured again."""
+        return any(standing.needs_run for standing in self.standings)
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:

@@ -185,7 +185,7 @@ def list_failures(analysis: Analysis) -> list[str]:
             lines.append(_add_label(remark.verdict, remark.text))
     for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
-    for text in (*analysis.warnings, *analysis.list_changes()):
+    for text in (*analysis.warnings, *analysis.list_changes(), *map(protect, analysis.list_substituted_keys())):
         lines.append(f"⚠️ {text}.")
     if suggestion := analysis.suggest_missing():
         lines.append(suggestion)

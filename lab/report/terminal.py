@@ -7,6 +7,7 @@ from itertools import product
 
 from rich.cells import cell_len
 
+from lab.claims.language import NOT_MEASURED
 from lab.core.formatting import align
 from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
@@ -22,7 +23,7 @@ MIN_COLUMN = 12
 MIN_VERSIONS = 3
 """So many stay side by side, even if their values must be wrapped."""
 EFFECTS_TITLE = "What happens"
-SAME_CAUSE = ": the same cause as above"
+SAME_CAUSE = "the same cause as above"
 
 TextTable = tuple[list[str], list[list[str]]]
 """The header and the rows."""
@@ -34,6 +35,8 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     labels = []
     values = []
     for effect in analysis.effects(cells):
+        if all(text == NOT_MEASURED for text, _ in effect.texts):
+            continue
         label = strip_markup(effect.label)
         is_outdated = analysis.group.comparisons[effect.stage].changes
         labels.append(f"{label} (outdated)" if is_outdated else label)
@@ -101,8 +104,8 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
     """
     labels = {cell.name: name_exactly(cell) for cell in analysis.group.cells}
     judgements = analysis.judgements()
-    causes = {attempt.problem for attempt in analysis.group.attempts if attempt.problem}
-    shown: set[tuple[str, str, str]] = set()
+    causes = {(attempt.cell.name, attempt.stage): attempt.cause for attempt in analysis.group.attempts}
+    shown: set[tuple[str, str]] = set()
     rows = []
     for verdict, claim in product(WORST_FIRST, analysis.claims):
         versions_by_reason: dict[str, list[str]] = {}
@@ -110,10 +113,11 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
             is_notable = verdict is not Verdict.HELD or judgement.warning
             if judgement.verdict is verdict and (with_held or is_notable):
                 reason = f": {judgement.reason}" if with_values or is_notable else ""
-                if judgement.reason in causes:
-                    if (cell, claim.stage, reason) in shown:
-                        reason = SAME_CAUSE
-                    shown.add((cell, claim.stage, reason))
+                cause = causes.get((cell, claim.stage))
+                if cause and cause in reason:
+                    if (cell, claim.stage) in shown:
+                        reason = reason.replace(cause, SAME_CAUSE)
+                    shown.add((cell, claim.stage))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:

@@ -17,6 +17,11 @@ from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt
 from lab.stages import by_name
 
+SUBSTITUTED_KEYS = "substituted_keys"
+"""The key in an attempt's ``extra`` of the lines about the keys of cases.toml that its stage did not honour."""
+UNSTARTABLE = "unstartable.txt"
+"""The raw file of a failed attempt with the pods that Kubernetes does not run as they are written."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
@@ -71,6 +76,21 @@ class Reading(Attempt):
     judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
     """Whether there is no record of the claims that existed when the attempt started."""
+    cause: str = ""
+    has_later_claims: bool = False
+
+    @property
+    def would_fail_again(self) -> bool:
+        """Whether it is incomplete because of its pods or claims, and not because of anything that passes."""
+        if self.is_complete or self.has_later_claims:
+            return False
+        if self.problem:
+            return f"raw/{UNSTARTABLE}" in self.files
+        stage = by_name[self.stage]
+        values = stage.values(self.observation)
+        if any(value.is_withheld for value in values) or stage.find_disturbance(self.observation):
+            return False
+        return not stage.measures_time or all(value.value is not None for value in values)
 
     @property
     def is_complete(self) -> bool:
@@ -113,6 +133,8 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         view=judged.view,
         problem=judged.problem,
         judgements=judgements,
+        has_later_claims=bool(later),
+        cause=judged.cause,
         claims_assumed=bool(is_assumed and judged.judgements),
     )
 

@@ -43,6 +43,13 @@ class Standing:
     is_reusable: bool = False
     """Whether `lab run --missing` keeps the attempt."""
 
+    @property
+    def needs_run(self) -> bool:
+        """Whether it lacks a result, and a run with today's files could give one."""
+        if self.state is State.FAILED and self.attempt and not self.has_other_release:
+            return not self.attempt.would_fail_again
+        return not self.is_reusable
+
     def explain(self) -> str:
         """Return the state in a few words."""
         texts = {
@@ -74,7 +81,9 @@ def assess(
     else:
         state = State.OTHER_RELEASE if has_other_release else State.CURRENT
         # An upgrade of the lab alone costs no measurement.
-        is_reusable = not difference.setup and revisions.find_revision(attempt) <= revisions.CURRENT
+        is_invalid = has_other_release and _is_invalidated(attempt, experiment)
+        is_newer = revisions.find_revision(attempt) > revisions.CURRENT
+        is_reusable = not (difference.setup or is_invalid or is_newer)
     return Standing(
         cell=cell,
         stage=stage,
@@ -84,3 +93,7 @@ def assess(
         has_other_release=has_other_release,
         is_reusable=is_reusable,
     )
+
+
+def _is_invalidated(attempt: Reading, experiment: Experiment) -> bool:
+    return any(change.invalidates for change in identify(attempt, experiment).missed_changes)

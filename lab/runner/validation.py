@@ -24,7 +24,7 @@ from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import assess_stage
-from lab.stages import by_name
+from lab.stages import by_name, written
 from lab.stages.common import inside
 from lab.stages.common.contract import Setup
 
@@ -129,6 +129,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     for stage in distinct_stages:
         expressions = _list_expressions(stage.name, lab)
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
+        checks.append(partial(written.validate, stage, experiment))
         checks.append(partial(stage.validate, setup))
         checks += [
             partial(node_scripts.hash_scripts, stage.scripts, cell.distro, lab.scripts, ()) for cell in plan.cells
@@ -185,6 +186,8 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings = [*lab.experiment.warnings, *lab.claims.warnings]
     warnings += node_scripts.list_warnings(lab.experiment.results.parent)
     warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
+    for stage in plan.stages:
+        warnings += written.list_substitutions(stage, lab.experiment)
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():
         warnings += mistakes

@@ -40,7 +40,10 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     names = ctx.experiment.select_pods(stage)
     ctx.apply_objects(stage)
     ctx.delete_other_pods(names)
-    running, failures = ctx.start_pods(names)
+    unscheduled = [name for name in names if not ctx.experiment.cases[name].is_placed]
+    running, failures = ctx.start_pods([name for name in names if name not in unscheduled])
+    if unscheduled:
+        failures |= ctx.create_pods(unscheduled)
     save_snapshot(ctx, stage, names, running)
     return failures
 

@@ -3,6 +3,7 @@
 import json
 import os
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from lab.cli.main import main
 from lab.cli.run_report import FULL_RUN_VERSIONS
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
+from lab.stages import by_name
 from tests.cli.conftest import CLAIM
 from tests.conftest import ROOT
 
@@ -161,3 +163,15 @@ def test_the_summary_names_the_command_that_measures_an_unknown_verdict(experime
         "`lab run --versions v1.37.1 --stages class --provider local --missing`"
         in Path("results/summary.md").read_text()
     )
+
+
+def test_a_pod_that_cannot_start_gets_its_cause_once_and_no_advice_to_repeat(experiment, node, capfd, monkeypatch):
+    def collect(context):
+        context.unstartable.add("emp-burstable")
+        raise NodeError("pod emp-burstable: cannot be scheduled")
+
+    monkeypatch.setitem(by_name.loaded, "class", replace(by_name["class"], collect=collect))
+    assert main(RUN) == EXIT_UNKNOWN
+    output = "".join(capfd.readouterr())
+    assert output.count("cannot be scheduled") == 1
+    assert "lab run" not in output + Path("results/summary.md").read_text()

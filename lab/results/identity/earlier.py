@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from lab.core.model import JSON
+from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment import HELPERS, NODE, Experiment
 from lab.experiment.legacy import restore_templates
 from lab.results.identity import recorded
-from lab.results.identity.revisions import SOURCES, find_revision
+from lab.results.identity.revisions import SOURCES, WRITTEN_LOADS, find_revision, may_have_same_sources
 from lab.results.store import Attempt
 from lab.stages import by_name
+from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
 """The last revision whose pods lacked the identity that their controllers give them."""
@@ -29,6 +30,7 @@ def update_digests(
     one of a comment.
     """
     stage = by_name[attempt.stage]
+    stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
         return {**stored, **manifests, **_select_templated(stored, experiment)}
     built_in = {}
@@ -50,6 +52,32 @@ def update_digests(
         if stored.get(name) == as_rendered_then[name]:
             updated[name] = digest
     return updated
+
+
+def _predates_written_loads(attempt: Attempt) -> bool:
+    return attempt.stage == "cpu" and find_revision(attempt) < WRITTEN_LOADS
+
+
+def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
+    """Return an attempt's stamp with the input of the ``current`` one that its release could not record."""
+    if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
+        return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
+    return attempt.stamp
+
+
+def _update_replaced_loads(
+    stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
+) -> dict[str, Any]:
+    """Return the current digests of the unedited pods that the cpu stage rendered with its own load."""
+    if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
+        return {}
+    as_then = experiment.with_legacy_rendering if attempt.claim_digests is None else experiment
+    digests = {}
+    for name in (loads.select_neighbour(experiment), *loads.select_pods(experiment)):
+        key = f"manifest/{name}"
+        if stored.get(key) == sha256_text(as_then.render(name, busy=loads.choose_default(experiment, name))):
+            digests[key] = manifests[key]
+    return digests
 
 
 def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:

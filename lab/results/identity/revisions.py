@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from lab.core.model import JSON, Stamp
+from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment import Experiment, dry_runs
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
@@ -19,11 +19,14 @@ from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.pods import has_readiness_probes
 from lab.results.identity import recorded
 from lab.results.store import Attempt
+from lab.stages.cpu import loads
 
 SOURCES = "sources"
 """The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
 REVISION = "revision"
 """The key in an attempt's ``extra`` of the revision that measured it."""
+WRITTEN_LOADS = 10
+"""The first revision whose cpu stage runs the loads as they are written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +37,8 @@ class RevisionChange:
     name: str
     before: str
     affects: Callable[[Attempt, Experiment], bool]
+    invalidates: bool = False
+    """Whether an affected attempt is not about the user's pods. Reports warn, and ``--missing`` measures it again."""
 
 
 def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
@@ -126,6 +131,25 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
     from lab.results.identity import cpu_windows
 
     return cpu_windows.had_uneven_steal(attempt)
+
+
+def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether ``manifests/`` is unchanged, or the attempt is too old to tell."""
+    return attempt.extra.get(SOURCES) in (None, experiment.source_digest)
+
+
+def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the cpu stage ran its own load for a pod that has another. A later edit is no such case."""
+    if attempt.stage != "cpu" or experiment.load_error:
+        return False
+    cpus = int(attempt.environment.must_agree.get("vcpus", 0))
+    for name in (loads.select_neighbour(experiment), *loads.select_pods(experiment)):
+        if loads.is_default(experiment, name, cpus):
+            continue
+        digest = sha256_text(experiment.render(name, **loads.choose_load(experiment, name)))
+        if may_have_same_sources(attempt, experiment) or attempt.stamp.inputs.get(f"manifest/{name}") == digest:
+            return True
+    return False
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
@@ -238,6 +262,13 @@ CHANGES = (
         name="admission",
         before="the dry-run stage did not wait until a quota or a validating admission policy applied",
         affects=_submits_under_admission_objects,
+    ),
+    RevisionChange(
+        revision=WRITTEN_LOADS,
+        name="loads",
+        before="the cpu stage replaced the written loads with one busy process, and one per CPU in the neighbour",
+        affects=_had_load_replaced,
+        invalidates=True,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -41,8 +41,8 @@ def describe_input_error(error: Exception) -> str:
     return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
 
 
-def _identify_stamp(attempt: Attempt) -> Identity:
-    return identify_plan(attempt.stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
+def _identify_stamp(attempt: Attempt, stamp: Stamp) -> Identity:
+    return identify_plan(stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
 
 
 def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
@@ -58,7 +58,7 @@ def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
 
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
     """Return what an attempt itself says about its identity."""
-    identity = _identify_stamp(attempt)
+    identity = _identify_stamp(attempt, attempt.stamp)
     empty = Experiment.from_error(folder, error)
     missed_changes = list_missed_changes(attempt, empty)
     # Releases differ in the built-in cases that a stage uses.
@@ -79,8 +79,8 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
 
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
-    identity = _identify_stamp(attempt)
     current = _hash_today(attempt, experiment)
+    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current))
     manifests = {}
     for name, digest in current.items():
         if name.removeprefix("manifest/") in experiment.cases:

@@ -18,7 +18,7 @@ FREE_CORE_SHARE = 0.5
 MAX_VCPU_WAIT = 0.1
 """The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
 NEIGHBOURS = 2
-"""The minimum number of busy processes in the neighbour; it runs one per CPU."""
+"""The minimum number of busy processes in a neighbour without a load; it runs one per CPU."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

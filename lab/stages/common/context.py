@@ -40,6 +40,8 @@ POLICY_S = 3.0
 """``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
 REJECTED = "rejected: "
 """It marks a rejection among the stored reasons why pods do not run, so it is a part of the stored format."""
+REJECTION_WORDS = ("(Forbidden)", " is invalid")
+"""How kubectl reports that the API server has rejected an object."""
 REJECTED_OBJECTS = "rejected-objects.txt"
 """The raw file with a line for each optional object that could not be created. Usually absent."""
 
@@ -99,6 +101,8 @@ class StageContext:
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
+    unstartable: set[str] = field(default_factory=set)
+    """The pods that were rejected, do not fit or crash. Another attempt would not change that."""
     applied: dict[str, set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case. All stages on a node share this."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
@@ -129,7 +133,7 @@ class StageContext:
         self.save(save_as, result.stdout)
         if result.exit_status == 0:
             return result.stdout, ""
-        detail = result.stderr.strip()[-400:]
+        detail = result.stderr.strip()[-400:] or f"its output is in {save_as}"
         return result.stdout, f"{name} exited with status {result.exit_status}: {detail}"
 
     def stop_measuring(self) -> None:
@@ -210,6 +214,8 @@ class StageContext:
                 self._apply_pod(self.experiment.render(name, **changes))
             except CommandError as error:
                 failures[name] = str(error)
+                if any(words in str(error) for words in REJECTION_WORDS):
+                    self.unstartable.add(name)
         return failures
 
     def _explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
@@ -218,7 +224,10 @@ class StageContext:
             rejection = self._admit(name, changes)
         except (admission.SubstitutionError, CommandError) as error:
             return str(error)
-        return REJECTED + admission.format_rejection(rejection.stderr) if rejection else ""
+        if not rejection:
+            return ""
+        self.unstartable.add(name)
+        return REJECTED + admission.format_rejection(rejection.stderr)
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
         """Return whether an earlier stage has left this pod with another load."""
@@ -247,6 +256,7 @@ class StageContext:
         failures, pods, stuck = self._create_and_wait(cases, changes)
         if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
             self.progress(f"memory pressure on the node kept {', '.join(displaced)} from running; trying again")
+            self.unstartable.clear()
             self._delete_displaced(displaced)
             self.wait_healthy()
             failures, pods, stuck = self._create_and_wait(cases, changes)
@@ -346,6 +356,7 @@ class StageContext:
             if late and deadline.remaining_s():
                 return None, ""
             late |= {name: obstacle.text for name, obstacle in obstacles.items() if obstacle.is_timeout}
+            self.unstartable.update(name for name, obstacle in obstacles.items() if obstacle.is_due_to_pod)
             explained = {name: self._explain_delay(text) for name, text in late.items()}
             return (pods, stuck | explained), ""
 

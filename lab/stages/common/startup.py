@@ -72,6 +72,12 @@ class Stuck:
         return self.is_timeout or is_normal_at_first
 
     @property
+    def is_due_to_pod(self) -> bool:
+        """Whether the same pod would be stuck on such a node again."""
+        is_lasting = not (self.is_slow_to_clear or self.is_node_fault)
+        return is_lasting and self.cause in (StuckCause.UNSCHEDULABLE, StuckCause.CONTAINER)
+
+    @property
     def is_node_fault(self) -> bool:
         """Whether it says nothing about the pod."""
         if self.cause is StuckCause.MISSING_SYSCTL or self.reason in IMAGE_FAULTS:
@@ -228,4 +234,4 @@ def _explain_container(status: ContainerStatus, *, may_exit: bool) -> Stuck | No
         return build(terminated, f"terminated: {terminated.reason}: exit code {terminated.exit_code}")
     if waiting.reason in STARTING:
         return None
-    return build(waiting, f"does not start: {waiting.reason}: {waiting.message}", waiting.message)
+    return build(waiting, f"does not start: {waiting.reason}: {waiting.message}".removesuffix(": "), waiting.message)

@@ -126,7 +126,7 @@ def select_valid(shares: Shares) -> list[ValidWindow | None]:
 
 def _to_valid(window: Window) -> ValidWindow:
     usage = window.usage
-    cores = None if usage is None else usage.cores["target-container"]
+    cores = None if usage is None else usage.cores[usage.demand.cgroup]
     if usage is None or cores is None:
         raise ValueError(f"a valid window has no usage: {window}")
     source = f"window-{window.pair}-{window.pod}-{window.number}.jsonl:{usage.line}"

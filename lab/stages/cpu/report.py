@@ -10,7 +10,7 @@ from lab.core.formatting import count
 from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
-from lab.stages.common.contention import NEIGHBOURS, summarize_load
+from lab.stages.common.contention import summarize_load
 from lab.stages.common.tables import (
     Columns,
     Entry,
@@ -24,7 +24,7 @@ from lab.stages.common.tables import (
 )
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
-from lab.stages.cpu.window import WindowUsage
+from lab.stages.cpu.window import MIN_BUSY, WindowUsage
 from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
@@ -147,7 +147,7 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
 def compute_fair_share(shares: Shares, pod: str) -> float | None:
     """Return the cores that an ideal scheduler would give the pod, from the weights in its first valid window."""
     window = _find_first_valid(shares, pod)
-    if window is None or window.usage.target_class is None:
+    if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
     names = ("burstable", "besteffort", "target-pod", "neighbour-pod")
     weight = {}
@@ -157,27 +157,28 @@ def compute_fair_share(shares: Shares, pod: str) -> float | None:
             weight[name] = float(text)
     if len(weight) < len(names):
         return None
-    cpus = float(shares.cpus)
-    target = {"target": (weight["target-pod"], 1.0)}
-    neighbour = {"neighbour": (weight["neighbour-pod"], max(float(NEIGHBOURS), cpus))}
-    trees = {
-        cgroups.BURSTABLE: {"burstable": (weight["burstable"], {**neighbour, **target})},
-        cgroups.BEST_EFFORT: {
-            "burstable": (weight["burstable"], neighbour),
-            "besteffort": (weight["besteffort"], target),
-        },
-        cgroups.GUARANTEED: {
-            "burstable": (weight["burstable"], neighbour),
-            "own": (weight["target-pod"], target),
-        },
-    }
-    parts = cgroups.compute_fair_share(cpus, trees[window.usage.target_class])
+    usage = window.usage
+    neighbour_cores = shares.cpus if usage.demand.fills_node else usage.demand.neighbour
+    roles = {"target": (usage.target_class, usage.demand.target), "neighbour": (usage.neighbour_class, neighbour_cores)}
+    tree: dict[str, tuple[float, dict[str, tuple[float, float]]]] = {}
+    for role, (qos, cores) in roles.items():
+        parent = f"{role}-pod" if qos == cgroups.GUARANTEED else str(qos).lower()
+        _, members = tree.setdefault(parent, (weight[parent], {}))
+        members[role] = (weight[f"{role}-pod"], float(cores))
+    parts = cgroups.compute_fair_share(float(shares.cpus), tree)
     return next(pods["target"] for pods in parts.values() if "target" in pods)
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:
-    """Mention invalid windows and steal time."""
-    return [note for note in (_describe_invalid(shares), steal.write_note(shares)) if note]
+    """Mention idle CPUs, invalid windows and steal time."""
+    return [note for note in (_describe_idle(shares), _describe_invalid(shares), steal.write_note(shares)) if note]
+
+
+def _describe_idle(shares: Shares) -> str:
+    busy = [window.usage.busy for window in select_valid(shares) if window]
+    if min(busy, default=1.0) >= MIN_BUSY:
+        return ""
+    return f"the loads kept the node's CPUs only {format_range(busy, '{:.0%}')} busy, so the pods may not have competed"
 
 
 def _describe_invalid(shares: Shares) -> str:

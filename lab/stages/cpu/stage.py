@@ -12,27 +12,32 @@ import math
 import statistics
 import time
 from collections import deque
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import asdict, dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.core.model import JSON, UsageError
+from lab.core.model import JSON, ParseError, UsageError
 from lab.experiment import Experiment
-from lab.experiment.schema import to_tuple
+from lab.kubernetes.kubectl import parse_object
+from lab.nodes.host import Command, Deadline
 from lab.nodes.local import load
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.stages.common import displacement, quiet
-from lab.stages.common.contention import NEIGHBOURS, compute_load, count_neighbour_processes, is_too_busy, order_pods
-from lab.stages.common.context import RunningPod, StageContext
+from lab.stages.common.contention import compute_load, is_too_busy, order_pods
+from lab.stages.common.context import RunningPod, StageContext, poll
 from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.cpu import loads
+from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
 from lab.stages.cpu.observation import explain_missing, list_turns, parse
 from lab.stages.cpu.report import draw, notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
 from lab.stages.cpu.steal import find_disturbance, write_note
 from lab.stages.cpu.values import RECORD
 from lab.stages.cpu.window import (
+    DEMAND,
     GIVEN_UP,
     MAX_OTHER_CORES,
     MAX_OUTSIDE_PODS,
@@ -49,6 +54,16 @@ LOWEST_STEAL_LIMIT = 0.2
 """The steal time that a window may have on any number of CPUs. On two, it may have 40 %, and on four 25 %."""
 EVEN_STEAL = 0.05
 """While the pods' steal time differs by more, the stage uses its remaining tries."""
+SHORTEST_LIFE_S = 25
+"""The warm-up and one window."""
+LOAD_START_S = 120.0
+COUNT_BUSY = """\
+cd /sys/fs/cgroup/kubepods.slice || exit
+for pid in $(cat ./*-pod"$1".slice/*/cgroup.procs ./*/*-pod"$1".slice/*/cgroup.procs); do
+    cat "/proc/$pid/stat"
+done | grep -v '(dd)' | grep -c ') R '
+"""
+"""Count the runnable processes of a pod, except those that fill its memory or its files."""
 
 
 class Validity(enum.Enum):
@@ -88,25 +103,30 @@ class Turn:
         return f"{self.pair}-{self.pod}-{self.windows}"
 
 
-def select_neighbour(experiment: Experiment) -> str:
-    """Return the busy neighbour: by default, the built-in one."""
-    return experiment.get_settings("cpu").neighbour or "neighbour"
-
-
-def select_pods(experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods to compare, the baseline first."""
-    return to_tuple(experiment.get_settings("cpu").compare, experiment.pods)
-
-
 def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
     """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
     neighbour = select_neighbour(experiment)
     reserved = _compute_request(experiment, neighbour) + _compute_request(experiment, "critical")
+    for key in ("kubeReserved", "systemReserved"):
+        # The kubelet reports an invalid value, and ignores both settings if it has a list of reserved CPUs.
+        with suppress(ParseError, AttributeError):
+            if "reservedSystemCPUs" not in experiment.kubelet:
+                reserved += parse_resource_list(experiment.kubelet, key).get("cpu", 0)
     return {name: math.ceil(reserved + _compute_request(experiment, name)) for name in select_pods(experiment)}
 
 
 def validate(setup: Setup) -> None:
-    """Raise UsageError if a pod would be unschedulable."""
+    """Raise UsageError if a pod would be unschedulable, or could not stay busy."""
+    experiment = setup.experiment
+    neighbour = select_neighbour(experiment)
+    if neighbour in select_pods(experiment) or not select_pods(experiment):
+        raise UsageError(f"stages.cpu.compare: list at least one pod, and not the neighbour {neighbour}")
+    for name in (neighbour, *select_pods(experiment)):
+        case = experiment.cases[name]
+        for container in case.running_containers[1:]:
+            if case.get_load(container).busy and 0 < case.get_load(container).lives_s < SHORTEST_LIFE_S:
+                key = f"cases.{name}.load.{container}.lives_s"
+                raise UsageError(f"{key}: this container would exit during a window of the cpu stage; remove the key")
     for name, cpus in compute_required_cpus(setup.experiment).items():
         if setup.node and cpus > setup.node.cpus:
             raise UsageError(
@@ -124,20 +144,18 @@ def _compute_request(experiment: Experiment, name: str) -> Fraction:
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the busy neighbour, the busy pods and the built-in cases that the stage needs."""
-    neighbour = select_neighbour(experiment)
-    return {
-        neighbour: experiment.render(neighbour, busy=NEIGHBOURS),
-        **{name: experiment.render(name, busy=1) for name in select_pods(experiment)},
-        **experiment.render_stage("cpu", "critical", "namespace"),
-    }
+    names = (select_neighbour(experiment), *select_pods(experiment))
+    pods = {name: experiment.render(name, **loads.choose_load(experiment, name)) for name in names}
+    return pods | experiment.render_stage("cpu", "critical", "namespace")
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
     """Return the roles of the pods. The first of ``compare`` is the baseline of the ratio."""
-    return {
-        "stages/cpu.compare": list(select_pods(experiment)),
-        "stages/cpu.neighbour": select_neighbour(experiment),
-    }
+    neighbour = select_neighbour(experiment)
+    settings: dict[str, Any] = {"stages/cpu.compare": list(select_pods(experiment)), "stages/cpu.neighbour": neighbour}
+    if loads.count_written(experiment, neighbour):
+        settings[loads.WRITTEN_NEIGHBOUR] = "as written"
+    return settings
 
 
 def collect(ctx: StageContext) -> None:
@@ -233,10 +251,14 @@ def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: fl
     is_first = turn.windows == 1
     again = "" if is_first else ", again"
     ctx.status(f"repetition {turn.pair} of {ctx.params['pairs']}, {turn.pod}{again}", done)
-    target = ctx.add_pod(turn.pod, busy=1)
+    target = ctx.add_pod(turn.pod, **loads.choose_load(ctx.experiment, turn.pod))
+    _wait_for_load(ctx, turn.pod, target)
     listing = f"pods-{turn.pair}-{turn.pod}.json" if is_first else f"retry-pods-{turn.label}.json"
-    ctx.save(listing, ctx.kubectl.get_text("pods", "-A"))
-    result = _run_window(ctx, turn.label, target, neighbour)
+    pod_list = ctx.kubectl.get_text("pods", "-A")
+    ctx.save(listing, pod_list)
+    specs = {pod["metadata"]["name"]: pod["spec"] for pod in parse_object(pod_list)["items"]}
+    demand = loads.describe_demand(ctx.experiment, turn.pod, _count_cpus(ctx), specs)
+    result = _run_window(ctx, turn.label, target, neighbour, demand)
     if result.validity is not Validity.VALID:
         displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
     ctx.kill_pods([turn.pod])
@@ -245,11 +267,33 @@ def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: fl
 
 def _start_neighbour(ctx: StageContext) -> RunningPod:
     name = select_neighbour(ctx.experiment)
-    running = ctx.ensure_pods([name], busy=count_neighbour_processes(ctx.cluster.node))
+    running = ctx.ensure_pods([name], **loads.choose_load(ctx.experiment, name, _count_cpus(ctx)))
+    _wait_for_load(ctx, name, running[name])
     return running[name]
 
 
-def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod) -> WindowResult:
+def _count_cpus(ctx: StageContext) -> int:
+    return int(ctx.cluster.node.facts["vcpus"])
+
+
+def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
+    """A window watches the processes that exist at its start. A large load takes time to start them."""
+    cpus = _count_cpus(ctx)
+    if loads.is_default(ctx.experiment, name, cpus):
+        return
+    wanted = loads.count_processes(ctx.experiment, name, cpus)
+    command = Command(argv=("sh", "-c", COUNT_BUSY, "sh", pod.uid.replace("-", "_")), check=False, repeatable=True)
+
+    def probe() -> tuple[bool, str]:
+        busy = int(ctx.host.run(command).stdout or 0)
+        return busy >= wanted, f"{busy} of {wanted} are running"
+
+    poll(ctx, f"the busy processes of pod {name}", probe, Deadline.after(LOAD_START_S))
+
+
+def _run_window(
+    ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod, demand: Demand
+) -> WindowResult:
     """Run and save a window."""
     settings = {
         "target": target.uid,
@@ -269,7 +313,8 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     record: JSON = {
         "snapshots": snapshots,
         "max_other_cores": MAX_OTHER_CORES,
-        "max_steal": _compute_max_steal(int(ctx.cluster.node.facts["vcpus"])),
+        "max_steal": _compute_max_steal(_count_cpus(ctx)),
+        DEMAND: asdict(demand),
         STEAL_DIFFERENCE: MAX_STEAL_DIFFERENCE,
     }
     if not is_local:

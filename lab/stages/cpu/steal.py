@@ -55,11 +55,11 @@ def _restore_window(window: Window, direction: int) -> Window:
     usage = window.usage
     if window.problems or usage is None or not usage.steal:
         return window
-    cores = usage.cores["target-container"]
+    cores = usage.cores[usage.demand.cgroup]
     assert cores is not None
     margin = max(LEAST_MARGIN, UNEVEN_SHARE * usage.steal / (1 - usage.steal))
     restored = cores / (1 - usage.steal) * (1 + direction * margin)
-    return replace(window, usage=replace(usage, cores={**usage.cores, "target-container": restored}))
+    return replace(window, usage=replace(usage, cores={**usage.cores, usage.demand.cgroup: restored}))
 
 
 def write_note(shares: Shares) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import statistics
+from collections.abc import Callable
 from dataclasses import replace
 
 from lab.stages.common.declarations import (
@@ -49,10 +50,10 @@ def _select_compared_pod(shares: Shares) -> dict[str, Shares]:
     return {shares.compare[-1]: shares}
 
 
-def _declare_usage(cgroup: str, quantity: str) -> Field[ValidWindow | None]:
+def _declare_usage(read: Callable[[ValidWindow], float | None], quantity: str) -> Field[ValidWindow | None]:
     return Field(
         "",
-        lambda window: window.usage.cores[cgroup] if window else None,
+        lambda window: read(window) if window else None,
         lambda window: window.source if window else "",
         quantity=quantity,
         unit="cores",
@@ -62,8 +63,8 @@ def _declare_usage(cgroup: str, quantity: str) -> Field[ValidWindow | None]:
 
 WINDOW = Record[ValidWindow | None](
     [
-        _declare_usage("target-container", "CPU received"),
-        _declare_usage("neighbour-pod", "CPU of the neighbour"),
+        _declare_usage(lambda window: window.cores, "CPU received"),
+        _declare_usage(lambda window: window.usage.cores["neighbour-pod"], "CPU of the neighbour"),
     ],
     locate=_locate_window,
 )

@@ -6,19 +6,20 @@ import itertools
 import json
 import statistics
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.core.model import ParseError
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import MAX_OTHER_WORK, NEIGHBOURS, MachineLoad, compute_load, find_load_problems
+from lab.stages.common.contention import MAX_OTHER_WORK, MachineLoad, compute_load, find_load_problems
+from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6
 """The cores that other work may use, from benchmarks/cpu_threshold.py. Each window records the limit that applied."""
 MIN_BUSY = 0.95
-"""The minimum CPU utilization of the node."""
+"""The minimum CPU utilization of a node that the neighbour can fill."""
 MIN_RUNNING = 0.95
 """The minimum fraction of samples in which all busy processes are runnable."""
 MAX_STEAL = 0.1
@@ -38,6 +39,8 @@ GIVEN_UP = "given_up_at_other_cores"
 """The key in the load of a window that the lab ended early."""
 STEAL_DIFFERENCE = "max_steal_difference"
 """The key in the load of a window of the limit between the pods."""
+DEMAND = "demand"
+"""The key in the load of a window of its busy processes. Windows record it from revision 10 on."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
@@ -65,6 +68,8 @@ class WindowUsage:
     machine_load: MachineLoad | None
     max_steal: float = MAX_STEAL
     max_steal_difference: float | None = None
+    demand: Demand = field(default_factory=Demand)
+    neighbour_class: str | None = None
 
 
 def parse_window(
@@ -90,7 +95,7 @@ def parse_window(
             return None, ("fewer than two samples",)
         if not record:
             return None, ("the load of this machine was not recorded",)
-        usage = _compute_usage(entries, record["snapshots"])
+        usage = _compute_usage(entries, record["snapshots"], Demand(**record.get(DEMAND, {})))
         usage = replace(usage, max_steal=float(record.get("max_steal", MAX_STEAL)))
         if STEAL_DIFFERENCE in record:
             usage = replace(usage, max_steal_difference=float(record[STEAL_DIFFERENCE]))
@@ -100,7 +105,7 @@ def parse_window(
         return None, (f"{type(error).__name__}: {error}",)
 
 
-def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> WindowUsage:
+def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]], demand: Demand) -> WindowUsage:
     samples = filter_by_kind(entries, "sample")
     before = filter_by_kind(entries, "before")[0]
     after = filter_by_kind(entries, "after")[0]
@@ -109,6 +114,9 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
     seconds = last["mono"] - first["mono"]
     offset = _estimate_clock_offset(entries, snapshots)
     busy, steal, working_s = _split_cpu_time(first["stat"], last["stat"])
+    if busy and not demand.fills_node:
+        # An idle CPU has no steal time, and would hide that of the others.
+        steal = round(steal / busy, 4)
     cores = {}
     for name, start in first["usage_usec"].items():
         cores[name] = _to_cores(start, last["usage_usec"].get(name), seconds)
@@ -119,6 +127,8 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
         samples=len(samples),
         longest_gap_s=_find_longest_gap(samples),
         target_class=cgroups.parse_qos_from_path(before["paths"]["target-pod"]),
+        neighbour_class=cgroups.parse_qos_from_path(before["paths"].get("neighbour-pod", "")),
+        demand=demand,
         weights=before["weights"],
         weights_after=after["weights"],
         pods=after["pods"],
@@ -126,8 +136,8 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
         steal=steal,
         outside_pods=_compute_outside_pods(working_s, seconds, cores.get("kubepods")),
         running={
-            "target": _compute_running_fraction(samples, "target", 1),
-            "neighbour": _compute_running_fraction(samples, "neighbour", NEIGHBOURS),
+            "target": _compute_running_fraction(samples, "target", demand.target),
+            "neighbour": _compute_running_fraction(samples, "neighbour", demand.neighbour),
         },
         machine_load=compute_load(snapshots, first["t"] + offset, last["t"] + offset),
     )
@@ -190,7 +200,7 @@ def find_problems(
     if unread:
         return (f"usage was not read: {', '.join(unread)}",)
     reasons = [f"the usage of {name} decreased" for name in USED if cores[name] < 0]
-    if usage.busy < MIN_BUSY:
+    if usage.demand.fills_node and usage.busy < MIN_BUSY:
         reasons.append(f"CPU was busy only {usage.busy:.0%} of the window")
     for name, fraction in usage.running.items():
         if fraction < MIN_RUNNING:

@@ -85,6 +85,7 @@ def run(monkeypatch):
         context.save = seen.raw.__setitem__
         context.cluster.node.facts = {"vcpus": "2"}
         context.ensure_pods = lambda names, **changes: dict.fromkeys(names, SimpleNamespace(uid="uid"))
+        context.kubectl.get_text.return_value = '{"items": []}'
         context.list_pods.return_value = {}
         machine.advance(10)
         cpu.collect(context)

@@ -216,6 +216,11 @@ def start_hog(cluster, stdin):
     cluster.change_pressure(True)
 
 
+@responds_to(r"sh -c .*/cgroup\.procs.*")
+def count_busy_processes(cluster, stdin):
+    return "3\n"
+
+
 @responds_to(r"systemctl stop lab-press\.service")
 def stop_hog(cluster, stdin):
     cluster.change_pressure(False)

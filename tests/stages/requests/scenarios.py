@@ -98,6 +98,7 @@ SCENARIOS = {
         },
     ),
     "cpu": Scenario(stage="cpu", cases="cases.plain = {}"),
+    "cpu-loads": Scenario(stage="cpu", cases="cases.web = { busy = 3, memory_mib = 10 }"),
     "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
     "eviction-priority": Scenario(
         stage="eviction-priority",

@@ -1,0 +1,119 @@
+"""Account for what the user wrote: each of the five stages honours a key, names it as a substitution, or refuses it.
+
+Whether a key has an effect is not listed here. The pod is rendered with and without it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+import yaml
+from msgspec import structs
+
+from lab.core.model import JSON, UsageError
+from lab.experiment import HELPERS, NAMESPACE, Experiment
+from lab.experiment.cases import Case
+from lab.experiment.schema import StageSettings
+from lab.stages import quota
+from lab.stages.common.contract import Stage
+from lab.stages.cpu import loads
+
+_NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodUse:
+    """The keys that a stage reads from its table, the keys of a case that it sets, and what it needs of a pod."""
+
+    settings: tuple[str, ...] = ("pods", "objects")
+    override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
+    needs_running_pods: bool = False
+
+
+USES = {
+    "class": PodUse(),
+    "kernel": PodUse(settings=("pods", "objects", "files")),
+    "quota": PodUse(override=lambda experiment, name: quota.POD_OVERRIDES),
+    "cpu": PodUse(settings=("compare", "neighbour", "objects"), override=loads.choose_load, needs_running_pods=True),
+    "eviction": PodUse(needs_running_pods=True),
+    "eviction-priority": PodUse(needs_running_pods=True),
+}
+
+
+def validate(stage: Stage, experiment: Experiment) -> None:
+    """Raise UsageError for a pod with which the stage could never complete."""
+    for name in _list_pods(stage, experiment):
+        metadata = _read_metadata(stage, experiment, name)
+        if metadata.get("name") != name and stage.name != "quota":
+            raise UsageError(
+                f"cases.{name}: the {stage.name} stage finds a pod by the name of its case, but this one is called "
+                f"{metadata.get('name')}; give both the same name"
+            )
+        if not USES[stage.name].needs_running_pods:
+            continue
+        remedy = f"remove the key, or leave the pod out of [stages.{stage.name}]"
+        if not experiment.cases[name].is_placed:
+            raise UsageError(f"cases.{name}.scheduled: the {stage.name} stage needs a running pod; {remedy}")
+        if experiment.cases[name].namespace != NAMESPACE and name in stage.pods(experiment):
+            raise UsageError(f"cases.{name}.namespace: the {stage.name} stage measures only {NAMESPACE}; {remedy}")
+
+
+def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
+    """Return a line for each written key that a stage does not honour."""
+    if stage.name not in USES:
+        return []
+    lines = []
+    settings = experiment.get_settings(stage.name)
+    used = USES[stage.name].settings
+    for key in StageSettings.__struct_fields__:
+        if key not in used and getattr(settings, key) != getattr(StageSettings(), key):
+            lines.append(f"stages.{stage.name}.{key} has no effect: this stage reads {', '.join(used)}")
+    for name in _list_pods(stage, experiment):
+        for key in experiment.cases[name].written_keys:
+            if text := _describe_key(stage, experiment, name, key):
+                lines.append(f"cases.{name}.{key} {text}")
+    return lines
+
+
+def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
+    """Return the pods that have a table in cases.toml or a template."""
+    if stage.name not in USES:
+        return []
+    names = list(stage.pods(experiment))
+    if stage.name == "cpu":
+        names.append(loads.select_neighbour(experiment))
+    cases = {name: experiment.cases[name] for name in names if name not in HELPERS}
+    return [name for name, case in cases.items() if case.written_keys or not case.spec]
+
+
+def _read_metadata(stage: Stage, experiment: Experiment, name: str) -> JSON:
+    for document in yaml.load_all(experiment.render(name), Loader=yaml.CSafeLoader):
+        if document["kind"] == "Pod":
+            return dict(document["metadata"])
+    raise UsageError(f"case {name} is not a pod; list it under `objects` of [stages.{stage.name}] in cases.toml")
+
+
+def _describe_key(stage: Stage, experiment: Experiment, name: str, key: str) -> str:
+    case = experiment.cases[name]
+    value = getattr(case, key)
+    overrides = USES[stage.name].override(experiment, name)
+    if overrides.get(key, value) != value:
+        replacement = "the default load" if key == "busy" else json.dumps(overrides[key])
+        return f"is replaced with {replacement} in the {stage.name} stage"
+    if key == "name" and value != name:
+        return f"differs from the name of the case, so the {stage.name} stage cannot confirm that the pod was admitted"
+    default = getattr(Case(), key)
+    if key in _NOT_FIELDS_OF_THE_POD or value == default:
+        return ""
+    if key == "namespace" and stage.name in ("class", "kernel"):
+        return f"is not {NAMESPACE}, so the {stage.name} stage reads only the pod's own cgroup"
+    without_key = replace(experiment, cases={**experiment.cases, name: structs.replace(case, **{key: default})})
+    try:
+        has_effect = without_key.render(name) != experiment.render(name)
+    except UsageError:
+        # The template needs the key.
+        has_effect = True
+    return "" if has_effect else f"has no effect in the {stage.name} stage"

@@ -1,0 +1,71 @@
+"""The cpu stage runs the written loads, and judges a window by them."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from lab.core.model import EXIT_OK
+from lab.experiment import Experiment
+from lab.experiment.loads import SPIN
+from lab.results.identity.revisions import CURRENT
+from lab.results.store import Store
+from lab.stages.cpu.loads import Demand, describe_demand
+from lab.stages.cpu.stage import STAGE
+from lab.stages.cpu.window import DEMAND, find_problems, parse_window
+from tests.cli.test_current_results import edit
+from tests.cli.test_reference import clone, lab  # noqa: F401
+from tests.stages.cpu.test_window import PARAMS, make_files, usage
+from tests.stages.requests.scenarios import WEB, Scenario
+
+NEIGHBOUR = 'stages.cpu.neighbour = "other"\ncases.other = '
+
+
+def load(folder, cases):
+    return Scenario(cases=cases, manifests={"web.yaml": WEB + "    - {name: worker, image: any}"}).load(folder)
+
+
+@pytest.mark.parametrize(
+    ("cases", "expected"),
+    [
+        ("", Demand(neighbour=4)),
+        ("cases.web.busy = 3", Demand(target=3, neighbour=4)),
+        ("cases.web.load.worker.busy = 2", Demand(target=2, neighbour=4, cgroup="target-pod")),
+        (NEIGHBOUR + "{ busy = 2 }", Demand(fills_node=False)),
+        (NEIGHBOUR + '{ limits = { cpu = "1" } }', Demand(neighbour=4, fills_node=False)),
+        ('kubelet.cpuManagerPolicy = "static"', Demand(neighbour=4, fills_node=False)),
+    ],
+)
+def test_the_demand_on_four_cpus(tmp_path, cases, expected):
+    experiment = load(tmp_path, cases)
+    assert describe_demand(experiment, "web", 4, {}) == expected
+    assert " ".join(STAGE.manifests(experiment)["web"].split()).count(SPIN.strip()) == expected.target
+
+
+def test_idle_time_is_a_disturbance_only_if_the_neighbour_fills_the_node():
+    assert find_problems(usage(busy=0.6), PARAMS)
+    assert not find_problems(usage(busy=0.6, demand=Demand(fills_node=False)), PARAMS)
+
+
+def test_a_window_that_lacks_one_of_several_processes_is_invalid():
+    text, record = make_files()
+    _, reasons = parse_window(text, json.dumps(json.loads(record) | {DEMAND: {"target": 3}}), PARAMS)
+    assert "the target was runnable in only 0% of the samples" in reasons
+
+
+def test_an_attempt_whose_load_was_replaced_says_so_and_shares_no_table(clone, capfd):  # noqa: F811
+    edit(clone / "manifests/cases.toml", "busy = 1", "busy = 3")
+    experiment = Experiment.load(clone)
+    store = Store(experiment.results)
+    old, new, *_ = store.attempts(stage="cpu")
+    extra = old.extra | {"sources": experiment.source_digest}
+    store.adopt(replace(old, extra=extra, is_reference=False), "old")
+
+    output = lab(capfd, "summary")
+    assert "replaced the written loads" in output
+    assert "changed since" not in output
+    assert f"--versions {old.cell.version} --stages cpu --missing" in output
+
+    stamp = replace(new.stamp, inputs=new.stamp.inputs | STAGE.hash_inputs(experiment))
+    store.adopt(replace(new, stamp=stamp, extra=extra | {"revision": CURRENT}, is_reference=False), "new")
+    assert "separate tables" in lab(capfd, "summary", code=EXIT_OK)

@@ -1,0 +1,63 @@
+"""The cpu stage and the steps stage agree about a pod with several busy processes."""
+
+import os
+import subprocess
+
+import pytest
+
+from lab.claims import history
+from lab.results.reading import read_all
+from lab.results.store import Store
+from tests.conftest import NEWEST
+from tests.helpers.engines import Engine
+
+CASES = """
+cases.other = { busy = 1, limits = { cpu = "100m" } }
+cases.workers = { busy = 3, requests = { cpu = "1" } }
+stages.cpu = { compare = ["workers"], neighbour = "other" }
+stages.steps = {}
+node.contention = true
+
+[[steps]]
+name = "start"
+apply = ["other", "workers"]
+
+[[steps]]
+name = "sample"
+exec.pod = "workers"
+exec.command = "for i in 1 2; do sleep 5; read s _ </proc/uptime; read _ us </sys/fs/cgroup/cpu.stat; echo $s $us; done"
+"""
+CLAIM = """
+```yaml
+id: several-cores
+stage: cpu
+title: Three workers get more than one core
+when: "True"
+predict: pods['workers'].cores > 1.1
+falsify: pods['workers'].cores <= 1.1
+```
+"""
+
+
+@pytest.mark.scenario
+@pytest.mark.alone
+def test_several_workers_get_more_than_one_core_in_both_stages(cache, artifacts, tmp_path):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests/cases.toml").write_text(CASES)
+    (tmp_path / "CLAIM.md").write_text(CLAIM)
+    environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts)}
+    argv = [*Engine(slowdown=2).lab, "run", str(tmp_path), "--versions", NEWEST, "--quick", "--provider", "local"]
+
+    result = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=1200)
+
+    print(result.stderr, result.stdout)
+    cpu, steps = read_all(Store(tmp_path / "results").attempts(quick=True), history.read(tmp_path / "CLAIM.md"))
+    # Other work on this machine can invalidate every window, which the stage then reports as UNKNOWN.
+    assert (cpu.problem, steps.problem) == ("", "")
+    assert result.returncode in (0, 3)
+    usages = [window.usage for window in cpu.observation.windows if window.usage]
+    assert usages[-1].running == {"target": 1.0, "neighbour": 1.0}
+    start_s, start_us, end_s, end_us = map(float, steps.view["steps"]["sample"]["output"].split())
+    cores = usages[-1].cores["target-container"], (end_us - start_us) / 1e6 / (end_s - start_s)
+    print(cores)
+    assert min(cores) > 1.1
