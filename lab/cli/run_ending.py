@@ -20,7 +20,7 @@ from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, list_reusable
 
 CONTINUE = "continue the run."
-CORRECT = "correct the pods or the claims. The same files would give the same result."
+CORRECT = "correct the experiment. The same files would give the same result."
 REPAIR = "remove the cause above, and measure what is missing."
 
 

@@ -87,10 +87,12 @@ class Reading(Attempt):
         if self.problem:
             return f"raw/{UNSTARTABLE}" in self.files
         stage = by_name[self.stage]
+        if stage.is_final(self.observation):
+            return True
         values = stage.values(self.observation)
         if any(value.is_withheld for value in values) or stage.find_disturbance(self.observation):
             return False
-        return not stage.measures_time or all(value.value is not None for value in values)
+        return all(value.value is not None for value in values)
 
     @property
     def is_complete(self) -> bool:

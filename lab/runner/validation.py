@@ -27,6 +27,7 @@ from lab.runner.schedule import assess_stage
 from lab.stages import by_name, written
 from lab.stages.common import inside
 from lab.stages.common.contract import Setup
+from lab.stages.cpu import loads
 
 
 def choose_distro(provider: type[Provider], requested: str | None = None) -> str:
@@ -188,6 +189,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
     for stage in plan.stages:
         warnings += written.list_substitutions(stage, lab.experiment)
+    warnings += _explain_idle_cpus(plan, lab)
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():
         warnings += mistakes
@@ -195,6 +197,17 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
         warnings += lab.provider.list_warnings()
         warnings += _explain_unconfirmed_releases(plan, lab)
     return warnings
+
+
+def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
+    """Return a warning if the neighbour of the cpu stage has fewer busy processes than the node has CPUs."""
+    if not any(stage.name == "cpu" for stage in plan.stages):
+        return []
+    neighbour = loads.select_neighbour(lab.experiment)
+    processes = loads.count_written(lab.experiment, neighbour)
+    if not processes or processes >= int(lab.provider.describe_node().get("vcpus") or 0):
+        return []
+    return [f"the neighbour {neighbour} leaves CPUs idle; without `busy`, it runs a busy process for each CPU"]
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:

@@ -78,6 +78,11 @@ def do_classes_agree(node: NodeSnapshot) -> bool | None:
     return all(first == second for first, second in pairs)
 
 
+def has_unscheduled_pod(node: NodeSnapshot) -> bool:
+    """Return whether a pod has no node, and therefore no cgroup."""
+    return any(pod.listed and not pod.listed.spec.get("nodeName") for pod in node.pods.values())
+
+
 RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="status and cgroup agree")])
 
 
@@ -154,4 +159,5 @@ STAGE = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    is_final=has_unscheduled_pod,
 )

@@ -78,13 +78,17 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     return lines
 
 
+def list_used_pods(stage: Stage, experiment: Experiment) -> tuple[str, ...]:
+    """Return the pods that a stage measures, and their neighbour."""
+    neighbours = (loads.select_neighbour(experiment),) if stage.name == "cpu" else ()
+    return stage.pods(experiment) + neighbours
+
+
 def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
     """Return the pods that have a table in cases.toml or a template."""
     if stage.name not in USES:
         return []
-    names = list(stage.pods(experiment))
-    if stage.name == "cpu":
-        names.append(loads.select_neighbour(experiment))
+    names = list_used_pods(stage, experiment)
     cases = {name: experiment.cases[name] for name in names if name not in HELPERS}
     return [name for name, case in cases.items() if case.written_keys or not case.spec]
 

@@ -139,7 +139,7 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cpu stage ran its own load for a pod that has another. A later edit is no such case."""
+    """Report whether the cpu stage ran its own load for a pod that has another."""
     if attempt.stage != "cpu" or experiment.load_error:
         return False
     cpus = int(attempt.environment.must_agree.get("vcpus", 0))
@@ -147,7 +147,9 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
         if loads.is_default(experiment, name, cpus):
             continue
         digest = sha256_text(experiment.render(name, **loads.choose_load(experiment, name)))
-        if may_have_same_sources(attempt, experiment) or attempt.stamp.inputs.get(f"manifest/{name}") == digest:
+        default = sha256_text(experiment.render(name, busy=loads.choose_default(experiment, name)))
+        stored = attempt.stamp.inputs.get(f"manifest/{name}")
+        if may_have_same_sources(attempt, experiment) or stored in (digest, default):
             return True
     return False
 

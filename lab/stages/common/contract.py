@@ -105,6 +105,8 @@ class Stage(Generic[ObservationT]):
     """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
     """Says in one clause why values are None, if the observation shows that."""
+    is_final: Callable[[ObservationT], bool] = lambda observation: False
+    """Whether the same pods would leave the same values missing in another attempt."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
     describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
     """Says in one clause what outside the node has changed the values visibly, if anything has."""

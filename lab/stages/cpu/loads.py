@@ -23,6 +23,7 @@ class Demand:
 
     target: int = 1
     neighbour: int = NEIGHBOURS
+    cpus: int = NEIGHBOURS
     fills_node: bool = True
     """Whether the neighbour alone keeps all CPUs busy. Otherwise, idle time is a result and no disturbance."""
     cgroup: str = "target-container"
@@ -88,6 +89,7 @@ def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[
     return Demand(
         target=count_processes(experiment, name, cpus),
         neighbour=processes,
+        cpus=cpus,
         fills_node=processes >= cpus and not has_limit and not is_pinned,
         cgroup="target-container" if is_only_first else "target-pod",
     )

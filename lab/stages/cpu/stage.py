@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.core.model import JSON, ParseError, UsageError
+from lab.core.model import JSON, NodeError, ParseError, UsageError
 from lab.experiment import Experiment
 from lab.kubernetes.kubectl import parse_object
 from lab.nodes.host import Command, Deadline
@@ -29,6 +29,7 @@ from lab.stages.common import displacement, quiet
 from lab.stages.common.contention import compute_load, is_too_busy, order_pods
 from lab.stages.common.context import RunningPod, StageContext, poll
 from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.common.startup import explain_stuck
 from lab.stages.cpu import loads
 from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
 from lab.stages.cpu.observation import explain_missing, list_turns, parse
@@ -54,16 +55,16 @@ LOWEST_STEAL_LIMIT = 0.2
 """The steal time that a window may have on any number of CPUs. On two, it may have 40 %, and on four 25 %."""
 EVEN_STEAL = 0.05
 """While the pods' steal time differs by more, the stage uses its remaining tries."""
-SHORTEST_LIFE_S = 25
-"""The warm-up and one window."""
+TURN_S = 31
+"""The start of a pod, the warm-up and one window."""
 LOAD_START_S = 120.0
-COUNT_BUSY = """\
+LIST_RUNNABLE = """\
 cd /sys/fs/cgroup/kubepods.slice || exit
 for pid in $(cat ./*-pod"$1".slice/*/cgroup.procs ./*/*-pod"$1".slice/*/cgroup.procs); do
     cat "/proc/$pid/stat"
-done | grep -v '(dd)' | grep -c ') R '
+done | grep ') R '
 """
-"""Count the runnable processes of a pod, except those that fill its memory or its files."""
+"""Print a line for each runnable process of a pod."""
 
 
 class Validity(enum.Enum):
@@ -123,8 +124,9 @@ def validate(setup: Setup) -> None:
         raise UsageError(f"stages.cpu.compare: list at least one pod, and not the neighbour {neighbour}")
     for name in (neighbour, *select_pods(experiment)):
         case = experiment.cases[name]
+        turns = len(select_pods(experiment)) if name == neighbour else 1
         for container in case.running_containers[1:]:
-            if case.get_load(container).busy and 0 < case.get_load(container).lives_s < SHORTEST_LIFE_S:
+            if case.get_load(container).busy and 0 < case.get_load(container).lives_s < turns * TURN_S:
                 key = f"cases.{name}.load.{container}.lives_s"
                 raise UsageError(f"{key}: this container would exit during a window of the cpu stage; remove the key")
     for name, cpus in compute_required_cpus(setup.experiment).items():
@@ -282,11 +284,18 @@ def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
     if loads.is_default(ctx.experiment, name, cpus):
         return
     wanted = loads.count_processes(ctx.experiment, name, cpus)
-    command = Command(argv=("sh", "-c", COUNT_BUSY, "sh", pod.uid.replace("-", "_")), check=False, repeatable=True)
+    command = Command(argv=("sh", "-c", LIST_RUNNABLE, "sh", pod.uid.replace("-", "_")), check=False, repeatable=True)
 
     def probe() -> tuple[bool, str]:
-        busy = int(ctx.host.run(command).stdout or 0)
-        return busy >= wanted, f"{busy} of {wanted} are running"
+        lines = ctx.host.run(command).stdout.splitlines()
+        if any("(dd)" in line for line in lines):
+            return False, "it still fills its memory or its files"
+        listed = ctx.find_pods([name]).get(name)
+        if listed and (stuck := explain_stuck(listed)):
+            if stuck.is_due_to_pod:
+                ctx.unstartable.add(name)
+            raise NodeError(f"pod {name}: {stuck.text}")
+        return len(lines) >= wanted, f"{len(lines)} of {wanted} are running"
 
     poll(ctx, f"the busy processes of pod {name}", probe, Deadline.after(LOAD_START_S))
 

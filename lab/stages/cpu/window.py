@@ -114,9 +114,9 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
     seconds = last["mono"] - first["mono"]
     offset = _estimate_clock_offset(entries, snapshots)
     busy, steal, working_s = _split_cpu_time(first["stat"], last["stat"])
-    if busy and not demand.fills_node:
+    if not demand.fills_node:
         # An idle CPU has no steal time, and would hide that of the others.
-        steal = round(steal / busy, 4)
+        steal = round(steal / max(busy, 1 / demand.cpus), 4)
     cores = {}
     for name, start in first["usage_usec"].items():
         cores[name] = _to_cores(start, last["usage_usec"].get(name), seconds)

@@ -38,7 +38,7 @@ def load(folder, cases):
 )
 def test_the_demand_on_four_cpus(tmp_path, cases, expected):
     experiment = load(tmp_path, cases)
-    assert describe_demand(experiment, "web", 4, {}) == expected
+    assert describe_demand(experiment, "web", 4, {}) == replace(expected, cpus=4)
     assert " ".join(STAGE.manifests(experiment)["web"].split()).count(SPIN.strip()) == expected.target
 
 

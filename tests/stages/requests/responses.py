@@ -217,8 +217,8 @@ def start_hog(cluster, stdin):
 
 
 @responds_to(r"sh -c .*/cgroup\.procs.*")
-def count_busy_processes(cluster, stdin):
-    return "3\n"
+def list_runnable_processes(cluster, stdin):
+    return "7 (sh) R 1\n" * 3
 
 
 @responds_to(r"systemctl stop lab-press\.service")
