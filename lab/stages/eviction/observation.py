@@ -37,6 +37,13 @@ class Evictions:
         return require_all([entry.order for entry in self.repetitions])
 
     @property
+    def spared(self) -> list[tuple[str, ...]] | None:
+        """The pods that the kubelet refused to evict in each repetition, if all orders are known."""
+        if self.orders is None:
+            return None
+        return [entry.spared for entry in self.repetitions]
+
+    @property
     def rankings(self) -> list[tuple[str, ...]] | None:
         """The kubelet's first ranking in each repetition."""
         return require_all([entry.first_ranking for entry in self.repetitions])

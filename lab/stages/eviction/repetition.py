@@ -1,4 +1,4 @@
-"""Parse one repetition of the eviction stage, in which every pod is evicted once."""
+"""Parse one repetition of the eviction stage, in which every pod is evicted or spared."""
 
 from __future__ import annotations
 
@@ -26,6 +26,8 @@ HELD_MIB = 100
 """The tolerance between the hog's target and the median MemAvailable after the first eviction."""
 LEAST_DISTANCE_MIB = 2
 """The minimum difference between pods, in usage above requests, that distinguishes ranking models."""
+DRIFT_MIB = 12
+"""The change of a working set under pressure beyond which the models' predictions no longer apply."""
 CRITICAL_POD = "kube-system/critical"
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
@@ -95,11 +97,13 @@ class Repetition:
 
     ``models`` are the ranking models that fit the order; ``undecided`` explains why the pods cannot distinguish them.
     ``held`` is whether the hog kept MemAvailable at its target, and ``held_mib`` its median.
+    ``spared`` are the stage's pods that the kubelet refused to evict. ``order`` and ``models`` concern the others.
     """
 
     repetition: int
     problems: tuple[str, ...]
     order: tuple[str, ...] | None = None
+    spared: tuple[str, ...] = ()
     first_ranking: tuple[str, ...] | None = None
     models: tuple[str, ...] | None = None
     undecided: str = ""
@@ -142,17 +146,26 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
     rankings = [event.pods for event in events if event.kind == "ranked"]
 
     problems: list[str] = []
-    order = _find_order(events, names, critical, problems)
+    refused = _list_refused(events)
+    spared = tuple(names[pod] for pod in refused if pod in names)
+    order = _find_order(events, names, critical, spared, problems)
+    if order is None and (completed := _list_completed(raw, number, cases)):
+        problems.insert(0, f"{', '.join(completed)} exited before an eviction: raise or remove lives_s")
     evicted = _list_evictions(events, start, names)
     kills = _count_oom_kills(hog, texts["kernel.log"], problems)
-    held_mib = _measure_available(hog, evicted, problems)
+    held_mib = _measure_available(hog, _time_first_decision(events, evicted, start, names), problems)
     held = _judge_hog(hog, held_mib, problems)
-    models, undecided = _match_models(order, ranked)
+    evictable = [pod for pod in ranked if pod.name not in spared]
+    models, undecided = _match_models(order, evictable)
+    if models is not None and (drift := _explain_drift(hog, events, names, evictable)):
+        models = None
+        undecided = drift
     critical_last = _judge_critical_pods(rankings, names, critical, problems)
     return Repetition(
         repetition=number,
         problems=tuple(problems),
         order=order,
+        spared=spared,
         first_ranking=_find_first_ranking(rankings, names),
         models=models,
         undecided=undecided,
@@ -164,7 +177,7 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
         evicted=evicted,
         slow_kills=tuple(slow),
         ranked_critical=_list_other_pods(rankings, names),
-        refused_critical=_list_refused(events),
+        refused_critical=refused,
         critical_last=critical_last,
     )
 
@@ -199,7 +212,11 @@ def _find_cleanup(events: Sequence[EvictionEvent], pod: str) -> EvictionEvent | 
 
 
 def _find_order(
-    events: Sequence[EvictionEvent], names: Mapping[str, str], critical: set[str], problems: list[str]
+    events: Sequence[EvictionEvent],
+    names: Mapping[str, str],
+    critical: set[str],
+    spared: Sequence[str],
+    problems: list[str],
 ) -> tuple[str, ...] | None:
     """Return the eviction order, or None if it is incomplete or contradicts the logged rankings."""
     order: list[str] = []
@@ -221,12 +238,22 @@ def _find_order(
                 problems.append(f"{name} was evicted to reclaim {resource}")
                 consistent = False
             order.append(name)
-    expected = sorted(names.values())
+    expected = sorted(name for pod, name in names.items() if pod not in critical)
     if sorted(order) != expected:
         evicted = ", ".join(order) or "no pod"
         problems.append(f"the log shows evictions of {evicted}, expected all of {', '.join(expected)}")
         return None
+    if untried := sorted(set(names.values()).difference(order, spared)):
+        problems.append(f"the log does not show that the kubelet tried to evict {', '.join(untried)}")
+        return None
     return tuple(order) if consistent else None
+
+
+def _list_completed(raw: Raw, number: int, cases: Sequence[str]) -> list[str]:
+    """Return the pods that ended by themselves."""
+    file = f"{number}-pods-after.json"
+    pods = parse_lab_pods(raw[file]) if file in raw else {}
+    return [name for name, pod in pods.items() if name in cases and pod.status.phase == "Succeeded"]
 
 
 def _find_first_ranking(rankings: Sequence[Sequence[str]], names: Mapping[str, str]) -> tuple[str, ...] | None:
@@ -263,6 +290,34 @@ def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> t
         if ranking.is_consistent(order, model.rank(ranked)):
             fitting.append(name)
     return tuple(sorted(fitting)), ""
+
+
+def _explain_drift(
+    hog: Sequence[Record], events: Sequence[EvictionEvent], names: Mapping[str, str], pods: Sequence[RankedPod]
+) -> str:
+    """Name a pod that was ranked with another usage than the models assume, as after a restart or a loss of cache."""
+    waiting = {pod.name: pod.usage_bytes for pod in pods}
+    samples = filter_by_kind(hog, "sample")
+    for event in events:
+        if event.kind == "evicted":
+            waiting.pop(names.get(event.pods[0], ""), None)
+        if event.kind != "ranked":
+            continue
+        for pod, size_bytes in _find_usage(samples, event.time_s).items():
+            name = names.get(pod, "")
+            if name in waiting and abs(size_bytes - waiting[name]) > DRIFT_MIB * MIB:
+                change = f"from {waiting[name] // MIB} to {size_bytes // MIB} MiB"
+                return f"the working set of {name} changed {change} before its eviction"
+    return ""
+
+
+def _find_usage(samples: Sequence[Record], time_s: float) -> dict[str, int]:
+    """Return the working sets in the last sample before a moment."""
+    for sample in reversed(samples):
+        if sample["t"] < time_s:
+            sizes = sample.get("summary", {}).get("pods", {})
+            return {pod: size for pod, size in sizes.items() if size is not None}
+    return {}
 
 
 def _find_start(hog: Sequence[Record]) -> float | None:
@@ -346,20 +401,31 @@ def _parse_oom_count(text: str | None) -> int | None:
     return int(match[1]) if match else None
 
 
-def _measure_available(hog: Sequence[Record], evicted: Sequence[Evicted], problems: list[str]) -> float | None:
-    """Return the median MemAvailable after the first eviction, in MiB."""
+def _time_first_decision(
+    events: Sequence[EvictionEvent], evicted: Sequence[Evicted], start: float | None, names: Mapping[str, str]
+) -> float | None:
+    """Return the seconds until the first eviction or, without one, until the kubelet first spared a pod."""
+    if evicted:
+        return evicted[0].after_s
+    for event in events:
+        if event.kind == "critical_refused" and event.pods[0] in names:
+            return _compute_elapsed(start, event.time_s)
+    return None
+
+
+def _measure_available(hog: Sequence[Record], after_s: float | None, problems: list[str]) -> float | None:
+    """Return the median MemAvailable from ``after_s`` after the hog started, in MiB."""
     start = _find_start(hog)
-    if start is None or not evicted or evicted[0].after_s is None:
+    if start is None or after_s is None:
         return None
     watcher_statuses = [record["watcher_status"] for record in filter_by_kind(hog, "release")]
     if watcher_statuses != [0]:
         problems.append("the hog's memory watcher failed")
         return None
-    first_eviction = start + evicted[0].after_s
     samples_mib = []
     for record in filter_by_kind(hog, "sample"):
         available_kib = record["mem_available_kib"]
-        if available_kib is not None and record["t"] >= first_eviction:
+        if available_kib is not None and record["t"] >= start + after_s:
             samples_mib.append(float(available_kib) / 1024)
     return statistics.median_high(samples_mib) if samples_mib else None
 
@@ -381,8 +447,15 @@ def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str
 def _judge_critical_pods(
     rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
 ) -> bool | None:
-    """Return whether critical pods are ranked last, or None if a foreign pod may be why they are not."""
-    critical_last = _are_critical_last(rankings, critical)
+    """Return whether critical pods are ranked last, or None if a foreign pod may be why they are not.
+
+    The experiment's critical pods do not count: their place is in ``first_ranking``.
+    """
+    ignored = critical.intersection(names)
+    remaining = []
+    for pods in rankings:
+        remaining.append([pod for pod in pods if pod not in ignored])
+    critical_last = _are_critical_last(remaining, critical)
     foreign = _list_other_pods(rankings, [*names, CRITICAL_POD])
     if critical_last is False and foreign:
         # The kubelet ranks a pod without statistics first, whatever its priority.

@@ -25,6 +25,7 @@ from lab.stages.eviction.repetition import Repetition
 
 USAGE_NOISE_MIB = 6
 """Versions whose working sets differ by at most this are shown as one range."""
+SPARED = "spared"
 TIMES_CAPTION = (
     "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
     "the hog allocates"
@@ -34,13 +35,18 @@ TIMES_CAPTION = (
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
     """Return every pod's usage against its request and its position, the prediction of every rule, and the timing."""
     pods = _compute_median_pods(evictions.repetitions)
+    evictable = [pod for pod in pods if not _is_spared(evictions, pod.name)]
     return [
         _compare_with_requests(evictions, pods, labels),
-        _list_predictions(evictions, pods, labels),
-        _list_fitting_models(evictions, pods),
+        _list_predictions(evictions, evictable, labels),
+        _list_fitting_models(evictions, evictable),
         _list_times(evictions.repetitions),
         Table.from_diagnostics(_summarize_repetitions(evictions.repetitions)),
     ]
+
+
+def _is_spared(evictions: Evictions, pod: str) -> bool:
+    return any(pod in entry.spared for entry in evictions.repetitions)
 
 
 def _compute_median_pods(repetitions: Sequence[Repetition]) -> list[RankedPod]:
@@ -87,8 +93,8 @@ def _describe_pod(row: tuple[str], name: str, pod: RankedPod | None) -> list[Ent
 def _format_positions(evictions: Evictions, pod: str) -> str:
     texts = []
     for entry in evictions.repetitions:
-        position = entry.order.index(pod) + 1 if entry.order else None
-        text = format_known(position)
+        position = entry.order.index(pod) + 1 if entry.order and pod in entry.order else None
+        text = SPARED if pod in entry.spared else format_known(position)
         if text not in texts:
             texts.append(text)
     return " or ".join(texts)
@@ -100,8 +106,11 @@ def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: L
         row = (labels.get(name, name),)
         entries.append(Entry(row, _format_positions(evictions, short), "Evicted as number"))
         for model in ranking.select_applicable_models(pods).values():
-            allowed = ranking.list_positions(short, model.rank(pods))
-            entries.append(Entry(row, format_range(allowed, "{}"), f"Predicted by {model.title}"))
+            predicted = SPARED
+            if not _is_spared(evictions, short):
+                allowed = ranking.list_positions(short, model.rank(pods))
+                predicted = format_range(allowed, "{}")
+            entries.append(Entry(row, predicted, f"Predicted by {model.title}"))
     return Table(("Pod",), entries, "details", caption="The measured position, and what each ranking model predicts")
 
 
@@ -139,11 +148,14 @@ def _list_times(repetitions: Sequence[Repetition]) -> Table:
         Entry(("between evictions (s)",), format_range(gaps_s), is_time=True),
         Entry(("memory.available at the first eviction (MiB)",), available, subject=available_subject),
     ]
+    if all(entry.order == () for entry in repetitions):
+        # Every pod was spared, so only the first reclaim has a time.
+        del entries[1:]
     return Table(("Timing",), entries, "details", caption=TIMES_CAPTION)
 
 
 def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
-    first = [entry.evicted[0] for entry in entries if entry.evicted]
+    has_decided = any(entry.evicted or entry.spared for entry in entries)
     slow_kills = 0
     ranked: set[str] = set()
     spared: set[str] = set()
@@ -151,9 +163,9 @@ def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
         slow_kills += len(entry.slow_kills)
         ranked.update(entry.ranked_critical)
         spared.update(entry.refused_critical)
-    no_pods = "none" if first else UNKNOWN
+    no_pods = "none" if has_decided else UNKNOWN
     return {
-        "kills that timed out, dated by their cleanup": format_known(slow_kills if first else None),
+        "kills that timed out, dated by their cleanup": format_known(slow_kills if has_decided else None),
         "MemAvailable after the first eviction, median (MiB)": format_range(
             [entry.held_mib for entry in entries], "{:.0f}"
         ),
@@ -163,8 +175,11 @@ def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
 
 
 def notes(evictions: Evictions, labels: Labels) -> list[str]:
-    """List the problems of every repetition."""
+    """List the spared pods, and the problems of every repetition."""
     lines = []
+    for name, short in evictions.pods.items():
+        if _is_spared(evictions, short):
+            lines.append(f"{labels.get(name, name)}: the kubelet refused to evict this pod, because it is critical")
     for entry in evictions.repetitions:
         prefix = f"repetition {entry.repetition}"
         if entry.undecided:

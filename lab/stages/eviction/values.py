@@ -103,6 +103,7 @@ RECORD = Record[Evictions](
         Collection("", VICTIM, _select_victims),
         Collection("", REPETITION, lambda evictions: {entry.repetition: entry for entry in evictions.repetitions}),
         Alias(Field("orders", lambda evictions: _to_lists(evictions.orders))),
+        Alias(Field("spared", lambda evictions: _to_lists(evictions.spared))),
         Alias(Field("rankings", lambda evictions: _to_lists(evictions.rankings))),
         Field("models", lambda evictions: evictions.models, quantity="ranking models that fit"),
         Field(

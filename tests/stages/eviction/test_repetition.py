@@ -13,6 +13,7 @@ import pytest
 from lab.core.model import Missing, ParseError
 from lab.stages.eviction.observation import Evictions, explain_missing
 from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition, shorten_names
+from lab.stages.eviction.report import notes, tables
 from tests.helpers.captures import load, versions
 
 MIB = 1 << 20
@@ -131,6 +132,7 @@ def repetition(number: int = 1, cases: tuple[str, ...] = CASES, **changed: Any) 
     texts = {
         "working-sets.jsonl": changed.get("sets", SETS),
         "pods-before.json": json.dumps({"items": changed.get("pods", PODS)}),
+        "pods-after.json": json.dumps({"items": changed.get("pods_after", [])}),
         "hog.jsonl": changed.get("hog", hog([1000.0] * 30)),
         "kubelet.log": "\n".join(changed.get("log", LOG)) + "\n",
         "kernel.log": "\n".join(changed.get("kernel", KERNEL)) + "\n",
@@ -525,3 +527,54 @@ def test_a_failed_repetition_explains_a_missing_value_better_than_an_undecided_o
     failed = replace(repetition(), repetition=2, problems=("the hog was killed",))
     evictions = Evictions(pods={}, repetitions=(repetition(), failed))
     assert explain_missing(evictions) == "in repetition 2, the hog was killed"
+
+
+def refused(after_s: float, name: str) -> str:
+    return line(after_s, f'"Eviction manager: cannot evict a critical pod" pod="{name}"', "E")
+
+
+def test_a_spared_pod_is_a_result_and_the_models_concern_the_others():
+    control = "lab/evict-c"
+    result = repetition(
+        cases=(*CASES, "evict-c"),
+        pods=[*PODS, pod("evict-c", "BestEffort", None, priority=2_000_001_000)],
+        sets=program("working-set", poll(a=50 * MIB, b=200 * MIB, c=50 * MIB), {"kind": "end", "ok": True}),
+        log=[*LOG[:-2], ranking(15.1, control, B, CRITICAL), refused(15.2, control), LOG[-1]],
+    )
+
+    assert (result.order, result.spared, result.problems) == (("a", "b"), ("c",), ())
+    assert (result.models, result.undecided) == (repetition().models, repetition().undecided)
+    assert result.critical_last
+    evictions = Evictions(pods={f"evict-{name}": name for name in "abc"}, repetitions=(result,))
+    assert "'spared'" in repr(tables(evictions, {})[0])
+    assert notes(evictions, {})[0] == "evict-c: the kubelet refused to evict this pod, because it is critical"
+
+
+@pytest.mark.parametrize(("tried", "orders", "spared"), [([A, B], [()], [("a", "b")]), ([A], None, None)])
+def test_critical_pods_count_as_spared_only_if_the_kubelet_tried_to_evict_them(tried, orders, spared):
+    pods = [pod(name, "BestEffort", None, priority=2_000_000_000) for name in CASES]
+    log = [reclaim(10), ranking(10.1, A, B), *(refused(10.2, name) for name in tried)]
+
+    evictions = Evictions(pods={"evict-a": "a", "evict-b": "b"}, repetitions=(repetition(pods=pods, log=log),))
+
+    assert (evictions.orders, evictions.spared) == (orders, spared)
+    assert ("unknown" in repr(tables(evictions, {}))) == (orders is None)
+
+
+def test_a_pod_that_exits_under_pressure_is_the_cause_of_an_unknown_order():
+    result = repetition(log=LOG[:5], pods_after=[{**PODS[1], "status": {"phase": "Succeeded"}}])
+
+    assert result.problems[0] == "evict-b exited before an eviction: raise or remove lives_s"
+
+
+def test_the_models_are_not_judged_on_a_working_set_that_has_changed():
+    raw = dict(load("v1.37.1", "eviction"))
+    cases = json.loads(raw["plan.json"])["cases"]
+    assert parse_repetition(raw, 1, cases).models
+    raw["1-hog.jsonl"] = re.sub(r'("lab/evict-ctl": ?)\d+', r"\g<1>0", raw["1-hog.jsonl"])
+
+    result = parse_repetition(raw, 1, cases)
+
+    assert result.order
+    assert result.models is None
+    assert result.undecided.startswith("the working set of ctl changed")

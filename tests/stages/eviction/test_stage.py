@@ -85,12 +85,12 @@ def test_the_view_intersects_the_models_and_sums_the_kills():
 @pytest.mark.parametrize(
     ("field", "names"),
     [
-        ("order", {"orders"}),
+        ("order", {"orders", "spared"}),
         ("models", {"models"}),
         ("oom_kills", {"oom_kills"}),
         ("critical_last", {"critical_last"}),
         ("first_ranking", {"rankings"}),
-        ("held", {"held", "orders", "models"}),
+        ("held", {"held", "orders", "models", "spared"}),
     ],
 )
 def test_a_value_missing_in_one_repetition_is_missing_in_the_view(field, names):
