@@ -10,11 +10,13 @@ from dataclasses import dataclass
 
 from lab.core.model import JSON, CommandError, NodeError, ParseError, WaitTimeout
 from lab.kubernetes import pressure
+from lab.kubernetes.kubectl import parse_object
 from lab.kubernetes.readback import query_kubelet
 from lab.kubernetes.status import read_status
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
+from lab.stages.eviction.threshold import select_threshold
 
 SAMPLE_S = 45.0
 """The time limit for a new sample of the node's memory. The kubelet takes one every 10 to 20 seconds."""
@@ -27,6 +29,7 @@ class Headroom:
     sampled_at: str
     available_mib: int
     pods_mib: int
+    capacity_mib: int
     threshold_mib: int
 
     @property
@@ -97,11 +100,14 @@ def check_not_evicted(pods: Mapping[str, JSON], node: Node, headroom: Headroom |
 
 def _parse_headroom(summary: str, configz: str, pods_mib: int) -> Headroom:
     sample = pressure.parse_sample(summary, configz, ("evictionHard",))
+    config = parse_object(configz)["kubeletconfig"]
+    capacity_mib = sample.available_mib + sample.used_mib
     return Headroom(
         sampled_at=sample.sampled_at,
         available_mib=sample.available_mib,
         pods_mib=pods_mib,
-        threshold_mib=sample.threshold_mib,
+        capacity_mib=capacity_mib,
+        threshold_mib=select_threshold(config, capacity_mib).mib,
     )
 
 

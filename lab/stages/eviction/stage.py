@@ -17,10 +17,12 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, NodeError, NodeFault, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
-from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
+from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object
 from lab.nodes import page_cache
+from lab.observe.pods import find_critical_pods
 from lab.rules import ranking
+from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
@@ -32,6 +34,7 @@ from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
 from lab.stages.eviction.report import notes, tables
+from lab.stages.eviction.threshold import Threshold, compute_reserved_mib, select_threshold
 from lab.stages.eviction.values import RECORD
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
@@ -42,16 +45,28 @@ OVERHEAD_MIB = 1
 """The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
 SYSTEM_USAGE_MIB = 300
 """The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
+LARGEST_NODE_MIB = 1 << 20
+"""Stands for the size of a remote node in the plan, so that a percentage is refused only if it suits no node."""
+CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
+SPARED_HOLD_S = 30
+"""How long the pressure lasts once only critical pods are left: three rounds in which the kubelet can spare them."""
 
 
-def validate(setup: Setup, names: Sequence[str]) -> None:
-    """Raise UsageError if the named pods do not fit, or if the claims cannot be judged with them."""
+def validate(stage: str, setup: Setup) -> None:
+    """Raise UsageError if the pods do not fit, the hog cannot cause evictions, or the claims cannot be judged."""
     experiment = setup.experiment
+    names = select_pods(stage, experiment)
+    if not names:
+        raise UsageError(f"the {stage} stage has no pods: list them as `pods` under [stages.{stage}] in cases.toml")
     specs = {name: experiment.render_spec(name) for name in names}
     usage_mib = {name: _compute_usage_mib(experiment, name) for name in names}
     for name, spec in specs.items():
         _check_limits(experiment, name, spec)
-    _check_node_size(setup, sum(usage_mib.values()))
+    threshold = _find_threshold(experiment, setup.node.memory_mib if setup.node else LARGEST_NODE_MIB)
+    if reason := threshold.explain_unreachable():
+        raise UsageError(reason)
+    if setup.node:
+        _check_node_size(experiment, setup.node.memory_mib, threshold, sum(usage_mib.values()))
     _check_names_in_claims(setup, names)
     _check_models_are_distinct(setup, specs, usage_mib)
 
@@ -72,13 +87,18 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
             raise UsageError(f"pod {name} cannot allocate {allocated_mib} MiB of memory: its limit is {limit}")
 
 
-def _check_node_size(setup: Setup, pods_mib: int) -> None:
-    threshold_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
-    needed_mib = threshold_mib + pods_mib + SYSTEM_USAGE_MIB
-    if setup.node and setup.node.memory_mib < needed_mib:
+def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
+    return select_threshold({**KUBELET, **experiment.kubelet}, capacity_mib)
+
+
+def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold, pods_mib: int) -> None:
+    system_mib = max(SYSTEM_USAGE_MIB, compute_reserved_mib(experiment.kubelet))
+    needed_mib = threshold.mib + pods_mib + system_mib
+    if node_mib < needed_mib:
         raise UsageError(
-            f"the pods use {pods_mib} MiB, and the kubelet evicts below {threshold_mib} MiB available: "
-            f"the node needs {needed_mib} MiB (`[node] memory_mib` in cases.toml)"
+            f"the pods use {pods_mib} MiB, the system uses or reserves {system_mib} MiB, and the kubelet evicts below "
+            f"{threshold.mib} MiB available: the node needs at least {needed_mib} MiB "
+            f"(`[node] memory_mib` in cases.toml), or a lower {threshold.setting}"
         )
 
 
@@ -93,6 +113,12 @@ def _check_names_in_claims(setup: Setup, names: Sequence[str]) -> None:
 def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
     """Raise UsageError if a claim reads ``models``, and these pods cannot distinguish the ranking models."""
     if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
+        return
+    specs = {name: spec for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES}
+    if len(specs) < 2:
+        raise UsageError("a claim reads `models`, which needs two or more pods without a system priority class")
+    # Only the node can tell how much of a file counts as usage.
+    if any(working_sets.compute_file_mib(setup.experiment.cases[name]) for name in specs):
         return
     # Only the API server can resolve a PriorityClass to the priority that the ranking uses.
     if any(spec.get("priorityClassName") for spec in specs.values()):
@@ -126,7 +152,7 @@ def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
 
 
 def collect(stage: str, ctx: StageContext) -> None:
-    """Evict all pods once per repetition."""
+    """Evict all pods that are not critical, once per repetition."""
     cases = select_pods(stage, ctx.experiment)
     count = int(ctx.params["repetitions"])
     plan = {"repetitions": count, "cases": cases, "params": dict(ctx.params)}
@@ -142,6 +168,7 @@ def collect(stage: str, ctx: StageContext) -> None:
                     # This comes first, because a node that is too small may never leave memory pressure.
                     pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
                     room = headroom.check(ctx, pods_mib)
+                threshold = _require_threshold(ctx, room)
                 _wait_recovered(ctx, number)
                 _report(ctx, number, "starting pods", 0.1)
                 with _explain_evictions(ctx, number, room):
@@ -154,8 +181,17 @@ def collect(stage: str, ctx: StageContext) -> None:
                 sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
                 working_sets.wait(ctx, started, sizes_mib, number)
             ctx.wait_deleted(["probe"])
-            _save_state_before(ctx, number, room)
-        _run_hog(ctx, started, number)
+            pod_list = _save_state_before(ctx, number, room)
+        _run_hog(ctx, started, find_critical_pods(pod_list), threshold, number)
+
+
+def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
+    """Raise NodeError if a percentage of this node's memory is too low a threshold."""
+    capacity_mib = room.capacity_mib if room else int(ctx.cluster.node.facts["memory_mib"])
+    threshold = _find_threshold(ctx.experiment, capacity_mib)
+    if reason := threshold.explain_unreachable():
+        raise NodeError(reason)
+    return threshold
 
 
 def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
@@ -193,8 +229,8 @@ def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) ->
         raise
 
 
-def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) -> None:
-    """Save the pods and the node as they are before the hog starts. Raise NodeError if a pod is already evicted."""
+def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) -> str:
+    """Save the pods and the node before the hog starts, and return the pod list. Raise NodeError after an eviction."""
     text = ctx.kubectl.get_text("pods", "-A")
     ctx.save(f"{number}-pods-before.json", text)
     ctx.save(f"{number}-node-before.json", ctx.get_node_json())
@@ -203,17 +239,28 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
         if pod["metadata"]["namespace"] == NAMESPACE:
             pods[pod["metadata"]["name"]] = pod
     headroom.check_not_evicted(pods, ctx.cluster.node, room)
+    return text
 
 
-def _run_hog(ctx: StageContext, started: Mapping[str, RunningPod], number: int) -> None:
+def _run_hog(
+    ctx: StageContext, started: Mapping[str, RunningPod], critical: set[str], threshold: Threshold, number: int
+) -> None:
+    """Keep the node below the threshold until only critical pods are left."""
     _report(ctx, number, "memory pressure", 0.35)
     cursor = ctx.get_journal_cursor()
     args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
-    for name in ("target_mib", "floor_mib", "deadline_s", "hold_s"):
-        args.append(f"{name}={ctx.params[name]}")
-    for name, pod in started.items():
-        args.append(f"{name}={pod.uid}")
-    limit_s = float(ctx.params["deadline_s"]) + float(ctx.params["hold_s"]) + 90
+    evictable = {name: pod.uid for name, pod in started.items() if f"{NAMESPACE}/{name}" not in critical}
+    target_mib = min(ctx.params["target_mib"], threshold.target_mib)
+    floor_mib = min(ctx.params["floor_mib"], target_mib // 2)
+    # The memory of an evicted pod can end the pressure for a moment, which restarts the grace period.
+    deadline_s = ctx.params["deadline_s"] + len(evictable) * (threshold.grace_s + threshold.pod_grace_s)
+    hold_s = ctx.params["hold_s"]
+    if len(evictable) < len(started):
+        hold_s = SPARED_HOLD_S + threshold.grace_s
+        deadline_s += hold_s
+    args += [f"target_mib={target_mib}", f"floor_mib={floor_mib}", f"deadline_s={deadline_s}", f"hold_s={hold_s}"]
+    args += [f"{name}={uid}" for name, uid in evictable.items()]
+    limit_s = deadline_s + hold_s + 90.0
     _, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit_s)
     if problem:
         ctx.progress(f"repetition {number}: {problem}")
@@ -226,7 +273,7 @@ def _run_hog(ctx: StageContext, started: Mapping[str, RunningPod], number: int) 
 
 
 def params(options: Options) -> dict[str, Any]:
-    """Return the sampling parameters."""
+    """Return the sampling parameters for the default threshold. Another one is stamped as a kubelet setting."""
     return {
         "threshold": EVICTION_THRESHOLD,
         "pressure_transition_s": PRESSURE_TRANSITION_S,
@@ -244,7 +291,8 @@ def params(options: Options) -> dict[str, Any]:
 
 def estimate(stage: str, experiment: Experiment) -> float:
     """Estimate the seconds of one repetition."""
-    return 50.0 + 9.0 * len(select_pods(stage, experiment))
+    threshold = _find_threshold(experiment, experiment.node.memory_mib)
+    return 50.0 + threshold.grace_s + (9.0 + threshold.pod_grace_s) * len(select_pods(stage, experiment))
 
 
 STAGE = Stage(
@@ -256,7 +304,7 @@ STAGE = Stage(
     manifests=partial(manifests, "eviction"),
     params=params,
     seconds=lambda experiment, options: estimate("eviction", experiment) * params(options)["repetitions"],
-    validate=lambda setup: validate(setup, select_pods("eviction", setup.experiment)),
+    validate=partial(validate, "eviction"),
     collect=partial(collect, "eviction"),
     parse=parse,
     record=RECORD,
@@ -269,7 +317,7 @@ PRIORITY_STAGE = dataclasses.replace(
     STAGE,
     name="eviction-priority",
     title="Eviction order with one pod of lower priority",
-    validate=lambda setup: None,
+    validate=partial(validate, "eviction-priority"),
     pods=partial(select_pods, "eviction-priority"),
     manifests=partial(manifests, "eviction-priority"),
     params=lambda options: {**params(options), "repetitions": 1},

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from lab.core.formatting import MIB
 from lab.core.model import NodeError, ParseError, WaitTimeout
 from lab.experiment import NAMESPACE
+from lab.experiment.cases import Case
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.status import read_status
 from lab.nodes.host import Deadline
@@ -17,12 +19,54 @@ from lab.stages.common.startup import explain_stuck
 
 STATUS_S = 20.0
 """The time limit for the API server to learn why a pod stopped."""
+PROCESSES_PER_MIB = 4
+"""At least this many busy shells fit in a MiB."""
+
+
+def compute_file_mib(case: Case) -> int:
+    """Return the size of a pod's files. The kernel decides how much of that is in the working set."""
+    return sum(load.file_mib + load.write_mib for load in case.list_loads())
+
+
+def _compute_extra_mib(case: Case) -> int:
+    """Return the most that a pod's other loads add to its allocation, with the kernel's records of its files."""
+    processes = sum(load.busy for load in case.list_loads())
+    return 2 * compute_file_mib(case) + processes // PROCESSES_PER_MIB
 
 
 def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
     """Wait in repetition ``number``. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit."""
-    limit_s = float(ctx.params["working_set_deadline_s"])
+    if any(compute_file_mib(ctx.experiment.cases[name]) for name in pods):
+        _wait_steady(ctx, pods, sizes_mib, number)
+    _wait_allocated(ctx, pods, sizes_mib, number, f"{number}-working-sets.jsonl")
+
+
+def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
+    """Wait until no working set grows, because that of a pod with files has no size that is known in advance."""
     tolerance_bytes = int(ctx.params["tolerance_mib"]) * MIB
+    rounds = itertools.count(1)
+    previous: dict[str, int] = {}
+
+    def probe() -> tuple[bool, str]:
+        text = _wait_allocated(ctx, pods, sizes_mib, number, f"{number}-settling-{next(rounds)}.jsonl")
+        last = filter_by_kind(parse_records(text, "working-set", 2), "poll")[-1]
+        sizes = {name: last["summary"]["pods"][f"{NAMESPACE}/{name}"] for name in pods}
+        growing = [name for name in pods if not previous or sizes[name] > previous[name] + tolerance_bytes]
+        previous.update(sizes)
+        return not growing, f"still growing: {', '.join(growing)}"
+
+    poll(ctx, "steady working sets", probe, Deadline.after(float(ctx.params["working_set_deadline_s"])))
+
+
+def _wait_allocated(
+    ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int, file: str
+) -> str:
+    """Wait until every pod uses at least its size. Return the script's output."""
+    limit_s = float(ctx.params["working_set_deadline_s"])
+    extra_mib = max(_compute_extra_mib(ctx.experiment.cases[name]) for name in pods)
+    # Adding this to both the sizes and the tolerance raises only the upper bound.
+    shift_bytes = extra_mib * MIB // 2
+    tolerance_bytes = int(ctx.params["tolerance_mib"]) * MIB + shift_bytes
     args = [
         f"url={KUBELET_URL}",
         f"folder={ctx.cluster.credentials_folder}",
@@ -31,11 +75,10 @@ def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[s
         f"namespace={NAMESPACE}",
     ]
     for name, pod in pods.items():
-        args.append(f"{name}={pod.uid}:{sizes_mib[name] * MIB}")
-    file = f"{number}-working-sets.jsonl"
+        args.append(f"{name}={pod.uid}:{sizes_mib[name] * MIB + shift_bytes}")
     text, problem = ctx.measure("working_set.py", file, *args, timeout_s=limit_s + 60)
     if not problem:
-        return
+        return text
     try:
         records = parse_records(text, "working-set", 2)
     except ParseError as error:

@@ -58,3 +58,50 @@ def test_the_bundled_experiment_distinguishes_the_models():
 def test_an_unusable_experiment_is_rejected_before_a_node_boots(make_experiment, cases, expression, node_mib, message):
     with pytest.raises(UsageError, match=message):
         check(make_experiment(cases), CELLS, [expression], node_mib)
+
+
+def set_hard(threshold):
+    return f'kubelet.evictionHard."memory.available" = "{threshold}"\n'
+
+
+@pytest.mark.parametrize("stage", ["eviction", "eviction-priority"])
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        (set_hard("100Mi"), 'press = { available = "50Mi" }'),
+        (set_hard("2.5%"), "evicts below 102 MiB"),
+        (set_hard("100%"), "sets no eviction threshold"),
+        (set_hard("much%"), "use a quantity or a percentage"),
+        (set_hard("90%"), "needs at least 4387 MiB"),
+        ('kubelet.evictionHard."nodefs.available" = "10%"', "sets no eviction threshold"),
+        ('kubelet.evictionSoft."memory.available" = "4Gi"', "a lower evictionSoft"),
+        ('kubelet.kubeReserved.memory = "1800Mi"', "reserves 1800 MiB"),
+        ('kubelet.systemReserved.memory = "1GB"', "not a Kubernetes quantity"),
+    ],
+)
+def test_settings_with_which_the_hog_cannot_cause_the_evictions_are_refused(make_experiment, stage, settings, message):
+    experiment = make_experiment(f'stages.{stage}.pods = ["web-asks"]\n{settings}{PODS}')
+
+    with pytest.raises(UsageError, match=message):
+        by_name[stage].validate(Setup(experiment=experiment, cells=CELLS, node=NodeSettings(memory_mib=4096)))
+
+
+def test_a_lower_threshold_allows_a_smaller_node(make_experiment):
+    check(make_experiment(set_hard("500Mi") + PODS), CELLS, [], 2048)
+
+
+def test_a_percentage_of_a_remote_node_is_left_to_that_node(make_experiment):
+    by_name["eviction"].validate(Setup(experiment=make_experiment(set_hard("2%") + PODS), cells=CELLS))
+
+
+def test_a_stage_without_pods_is_refused(make_experiment):
+    with pytest.raises(UsageError, match="the eviction-priority stage has no pods"):
+        by_name["eviction-priority"].validate(Setup(experiment=make_experiment(), cells=CELLS))
+
+
+def test_the_models_need_two_pods_that_can_be_evicted(make_experiment):
+    experiment = make_experiment(PODS + 'priority_class = "system-node-critical"')
+
+    check(experiment, CELLS, ["orders == [['asks']]"], 4096)
+    with pytest.raises(UsageError, match="two or more pods without a system priority class"):
+        check(experiment, CELLS, ["'kubelet_source' in models"], 4096)

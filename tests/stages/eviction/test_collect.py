@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import json
 from contextlib import nullcontext
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
 from lab.core.formatting import MIB
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
+from lab.experiment import Experiment
 from lab.nodes import host, page_cache
 from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.context import RunningPod
 from lab.stages.common.contract import Options
-from lab.stages.eviction import headroom
+from lab.stages.eviction import headroom, working_sets
 from tests.helpers.captures import EXPERIMENT
 from tests.stages.node_programs import Clock
 
@@ -53,6 +55,7 @@ class FakeNode:
         self.summaries = list(summaries)
         self.actions = []
         self.saved = {}
+        self.arguments = {}
         self.pods = []
         self.working_sets = ""
         self.drop_error = ""
@@ -92,6 +95,7 @@ class FakeNode:
 
     def measure(self, script, save_as, *args, timeout_s):
         self.actions.append(script)
+        self.arguments[script] = dict(arg.split("=", 1) for arg in args)
         assert self.is_dropping == (script != "hog.py"), "the cache is kept small until the hog starts"
         if script == "working_set.py" and self.working_sets:
             return self.working_sets, "working_set.py exited with status 1: Killed"
@@ -262,3 +266,69 @@ def test_a_script_that_crashed_is_not_called_a_timeout():
     node.working_sets = "{"
 
     assert node.fail() == "repetition 1: working_set.py exited with status 1: Killed"
+
+
+def build_settings(hard, soft="0%", grace="0s"):
+    values = {"evictionHard": hard, "evictionSoft": soft, "evictionSoftGracePeriod": grace}
+    return {name: {"memory.available": value} for name, value in values.items()}
+
+
+@pytest.mark.parametrize(
+    ("settings", "target_mib", "deadline_s"),
+    [
+        ({}, 1000, 240),
+        (build_settings("500Mi"), 300, 240),
+        (build_settings("5%"), 100, 240),
+        (build_settings("100Mi", "1Gi", "1m30s"), 824, 240 + 5 * 90),
+        (build_settings("500Mi", "1Gi", "1h"), 300, 240),
+    ],
+)
+def test_the_hog_follows_the_threshold(settings, target_mib, deadline_s):
+    node = FakeNode(build_summary(3000))
+    node.ctx.experiment = replace(EXPERIMENT, kubelet=settings)
+
+    STAGE.collect(node.ctx)
+
+    hog = node.arguments["hog.py"]
+    assert (int(hog["target_mib"]), float(hog["deadline_s"])) == (target_mib, deadline_s)
+
+
+def test_a_percentage_that_is_too_low_on_this_node_fails_before_the_pods_start():
+    node = FakeNode(build_summary(3000))
+    node.ctx.experiment = replace(EXPERIMENT, kubelet=build_settings("2%"))
+
+    assert 'press = { available = "40Mi" }' in node.fail()
+    assert "pods" not in node.actions
+
+
+def test_the_hog_does_not_wait_for_a_critical_pod():
+    node = FakeNode(build_summary(3000))
+    metadata = {"namespace": "lab", "name": "evict-be", "uid": "1"}
+    node.pods = [{"metadata": metadata, "spec": {"containers": [], "priority": 2_000_000_000}, "status": {}}]
+
+    STAGE.collect(node.ctx)
+
+    assert node.arguments["hog.py"].keys() & {"evict-be", "evict-ctl"} == {"evict-ctl"}
+
+
+@pytest.mark.parametrize(
+    ("load", "samples_mib"),
+    [({"file_mib": 100}, [60, 151, 151, 151]), ({"write_mib": 100}, [53, 53, 53]), ({"busy": 100}, [65])],
+)
+def test_other_loads_may_add_to_a_working_set_until_it_is_steady(tmp_path, load, samples_mib):
+    ctx = FakeNode().ctx
+    ctx.experiment = Experiment.from_cases(tmp_path, {"cases": {"web": {"memory_mib": 50, **load}}}, {})
+    remaining = list(samples_mib)
+
+    def measure(script, file, *args, timeout_s):
+        options = dict(arg.split("=", 1) for arg in args)
+        size = int(options["web"].removeprefix("uid:"))
+        tolerance = int(options["tolerance"])
+        sample = remaining.pop(0) * MIB
+        assert 45 * MIB == size - tolerance <= sample <= size + tolerance
+        return build_working_sets({"pods": {"lab/web": sample}}), ""
+
+    ctx.measure = measure
+    working_sets.wait(ctx, {"web": RunningPod(name="web", uid="uid", container_id="")}, {"web": 51}, 1)
+
+    assert not remaining

@@ -1,0 +1,103 @@
+"""The eviction threshold that the hog crosses, and the target that follows from it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from lab.core.formatting import MIB
+from lab.core.model import ParseError, UsageError
+from lab.manifest.workloads import get_mapping
+from lab.rules.quantities import parse_memory_bytes, parse_quantity
+
+SIGNAL = "memory.available"
+MARGIN_MIB = 200
+"""The hog reads MemAvailable, which differs from the kubelet's figure, so it aims this far below the threshold."""
+LEAST_MIB = 180
+"""The lowest threshold that the stage crosses. It is a little less than 5% of the default node."""
+LONG_GRACE_S = 240
+"""The stage waits this long for a soft threshold only if it cannot cross the hard one."""
+UNITS_S = {"h": 3600, "m": 60, "s": 1}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Threshold:
+    """The ``memory.available`` of a kubelet ``setting``. A ``mib`` of 0 disables it.
+
+    A soft threshold acts after ``grace_s``, and then gives a pod up to ``pod_grace_s`` to stop.
+    """
+
+    setting: str
+    mib: int
+    grace_s: float = 0
+    pod_grace_s: int = 0
+
+    @property
+    def target_mib(self) -> int:
+        """The most memory that the hog may leave available: 824 MiB for 1Gi, and 100 MiB for 200Mi."""
+        return max(self.mib - MARGIN_MIB, self.mib // 2)
+
+    def explain_unreachable(self) -> str:
+        """Return why the stage cannot cross this threshold, or an empty string if it can."""
+        if self.mib >= LEAST_MIB:
+            return ""
+        if not self.mib:
+            return (
+                f"[kubelet] sets no eviction threshold for {SIGNAL}, so the eviction stages have none to cross: "
+                f'set one in evictionHard, such as "{SIGNAL}" = "2Gi"'
+            )
+        return (
+            f"{self.setting} evicts below {self.mib} MiB available, where the kernel's OOM killer can act before "
+            f"the kubelet. The eviction stages need a threshold of at least {LEAST_MIB}Mi. To keep yours, apply the "
+            "pods in a step, add this step to cases.toml, and read `steps.pressure.evicted` in the claim:\n"
+            "  [[steps]]\n"
+            '  name = "pressure"\n'
+            f'  press = {{ available = "{self.target_mib}Mi" }}\n'
+            '  until = "evicted 1"'
+        )
+
+
+def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
+    """Return the highest threshold of a kubelet configuration, unless its grace period is needlessly long."""
+    hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
+    soft_mib = _read_mib(config, "evictionSoft", capacity_mib)
+    grace = get_mapping(config, "evictionSoftGracePeriod").get(SIGNAL, "")
+    grace_s = _parse_seconds(str(grace))
+    if soft_mib <= hard.mib or (grace_s >= LONG_GRACE_S and hard.mib >= LEAST_MIB):
+        return hard
+    pod_grace = config.get("evictionMaxPodGracePeriod")
+    pod_grace_s = max(0, pod_grace) if isinstance(pod_grace, int) else 0
+    return Threshold(setting="evictionSoft", mib=soft_mib, grace_s=grace_s, pod_grace_s=pod_grace_s)
+
+
+def compute_reserved_mib(config: Mapping[str, Any]) -> int:
+    """Return the memory that the pods' cgroup may not use. The kubelet also applies its thresholds to that cgroup."""
+    if config.get("enforceNodeAllocatable") in ([], ["none"]):
+        return 0
+    amounts = [get_mapping(config, name).get("memory", 0) for name in ("kubeReserved", "systemReserved")]
+    try:
+        return sum(parse_memory_bytes(str(amount)) for amount in amounts) // MIB
+    except ParseError as error:
+        raise UsageError(f"the reserved memory under [kubelet] is {error}") from error
+
+
+def _read_mib(config: Mapping[str, Any], setting: str, capacity_mib: int) -> int:
+    text = str(get_mapping(config, setting).get(SIGNAL, 0))
+    # The kubelet treats 100% as disabled, like 0%.
+    if text == "100%":
+        return 0
+    try:
+        if text.endswith("%"):
+            percent = parse_quantity(text.removesuffix("%"))
+            return capacity_mib * percent // 100
+        return parse_memory_bytes(text) // MIB
+    except ParseError as error:
+        raise UsageError(f"kubelet.{setting}: {SIGNAL} is {text!r}; use a quantity or a percentage") from error
+
+
+def _parse_seconds(duration: str) -> float:
+    """Parse a duration such as ``1m30s``, without units below a second. The kubelet rejects an invalid one."""
+    parts = re.findall(r"(\d*\.?\d+)([hms])(?!s)", duration)
+    return sum(float(number) * UNITS_S[unit] for number, unit in parts)
