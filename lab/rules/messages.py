@@ -33,10 +33,14 @@ RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
 MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")
 STRICT_ERRORS = ('unknown field "', 'duplicate field "')
 """The API server's warnings that are errors under kubectl's strict validation (``sigs.k8s.io/json``)."""
+QUOTA_REFUSAL = re.compile(r"(?:exceeded|failed) quota: (?P<quota>[^\s,:]+)[,:] ")
+"""The API server's reason if a pod exceeds a quota, or lacks a request or limit that the quota counts."""
+QUOTA_NOT_READY = "status unknown for quota: "
 
 _PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CLIENT_ERROR, CONTAINER_ENDED, RESIZE_ERROR)]
 _SYSCTL_WORDS = ("open sysctl ", " file: ", "no such file")
+_QUOTA_WORDS = ("exceeded quota: ", "failed quota: ", QUOTA_NOT_READY)
 _TEXTS = [
     re.escape(text) for text in (*_SYSCTL_WORDS, "rpc error: ", COMBINED, REJECTED, KILLED_AT_START, *RUNTIME_FAULTS)
 ]
-FIXED_WORDS = re.compile("|".join([*_PATTERNS, *_TEXTS]))
+FIXED_WORDS = re.compile("|".join([*_PATTERNS, *_TEXTS, *_QUOTA_WORDS]))

@@ -1,19 +1,26 @@
-"""The quota stage: submit pods to a ResourceQuota that forbids BestEffort, with and without a server-side dry run.
+"""The quota stage: submit pods to the ResourceQuotas of a namespace, with and without a server-side dry run.
 
-The pods name a nonexistent scheduler, so they never start.
+The default quota forbids BestEffort pods. The pods name a nonexistent scheduler, so they never start. Those that are
+admitted stay until the end, and so use up a quota in their order.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from lab.core.model import ParseError, Raw
+import yaml
+
+from lab.core.model import JSON, ParseError, Raw
+from lab.core.partial_text import UnknownPart
 from lab.experiment import Experiment
+from lab.experiment.render import render_objects
+from lab.kubernetes.responses import is_rejection, list_error_statuses, list_reasons
 from lab.nodes.host import Deadline
+from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
@@ -21,7 +28,8 @@ from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, f
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
-REJECTION_PARTS = ("exceeded quota: no-besteffort, ", "requested: pods=1, ", "limited: pods=0")
+DEFAULT_QUOTA = "no-besteffort"
+DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
 MODES = ("dry_run", "create")
 
 pods = partial(Experiment.select_pods, stage="quota")
@@ -33,37 +41,71 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 
 def collect(ctx: StageContext) -> None:
-    """Create the quota, then submit every pod in both modes."""
+    """Create the quotas, then submit every pod in both modes."""
     kubectl = ctx.kubectl
     names = pods(ctx.experiment)
     kubectl.apply(ctx.experiment.render("quota-namespace"))
-    kubectl.apply(ctx.experiment.render("quota"))
+    kubectl.apply(_render_quota(ctx.experiment))
     ctx.apply_objects("quota", **POD_OVERRIDES)
-    _wait_for_quota(ctx)
-    ctx.save("quota.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE))
+    selected = [DEFAULT_QUOTA] if _has_only_default_quota(ctx.experiment) else []
+    query = ("resourcequota", *selected, "-n", QUOTA_NAMESPACE)
+    _wait_for_quotas(ctx, query)
+    ctx.save("quota.json", kubectl.get_text(*query))
     for name in names:
         for mode in MODES:
             result = ctx.create_pod(name, dry_run=mode == "dry_run", **POD_OVERRIDES)
             response = {"exit": result.exit_status, "stdout": result.stdout, "stderr": result.stderr}
             ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
-    ctx.save("quota-after.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE))
+    ctx.save("quota-after.json", kubectl.get_text(*query))
     ctx.save("pods-after.json", kubectl.get_text("pods", "-n", QUOTA_NAMESPACE))
     if names:
         kubectl.request_deletion(QUOTA_NAMESPACE, names)
         ctx.wait_deleted(names, QUOTA_NAMESPACE)
 
 
-def _wait_for_quota(ctx: StageContext) -> None:
-    """Wait for the quota's status and the default ServiceAccount, without which every pod is rejected."""
+def _list_items(document: JSON) -> list[JSON]:
+    """Return the objects of a List, or else the object itself."""
+    return list(document.get("items", [document]))
+
+
+def _load_objects(manifest: str) -> list[JSON]:
+    documents = filter(None, yaml.safe_load_all(manifest))
+    return [obj for document in documents for obj in _list_items(document)]
+
+
+def _render_quota(experiment: Experiment) -> str:
+    """Render ``quota.yaml.j2`` in the namespace of the pods, even if the template names another one or none."""
+    manifest = experiment.render("quota")
+    objects = _load_objects(manifest)
+    if all(obj["metadata"].get("namespace") == QUOTA_NAMESPACE for obj in objects):
+        return manifest
+    return render_objects(objects, QUOTA_NAMESPACE)
+
+
+def _has_only_default_quota(experiment: Experiment) -> bool:
+    rendered = experiment.render_stage("quota", "quota", **POD_OVERRIDES)
+    objects = [obj for manifest in rendered.values() for obj in _load_objects(manifest)]
+    names = [obj["metadata"].get("name") for obj in objects if obj["kind"] == "ResourceQuota"]
+    return names == [DEFAULT_QUOTA]
+
+
+def _is_counted(quota: JSON) -> bool:
+    """Return whether the quota controller has written the status. Admission takes the limits from there."""
+    status = quota.get("status")
+    return status is not None and status.get("hard") == quota.get("spec", {}).get("hard")
+
+
+def _wait_for_quotas(ctx: StageContext, query: Sequence[str]) -> None:
+    """Wait for the status of the quotas, and for the default ServiceAccount, without which every pod is rejected."""
 
     def probe() -> tuple[bool, str]:
-        quota = ctx.kubectl.get("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE)
+        quotas = _list_items(ctx.kubectl.get(*query))
         account = ctx.kubectl.call(
             "get", "serviceaccount", "default", "-n", QUOTA_NAMESPACE, check=False, repeatable=True
         )
-        if "pods" not in quota.get("status", {}).get("used", {}):
+        if not all(map(_is_counted, quotas)):
             return False, "the quota controller has not counted the pods"
-        error = account.stderr.strip()[-100:]
+        error = account.stderr.strip()[-100:] or f"exit status {account.exit_status}"
         return account.exit_status == 0, f"the default ServiceAccount cannot be read: {error}"
 
     poll(ctx, "the quota's status", probe, Deadline.after(60))
@@ -71,10 +113,13 @@ def _wait_for_quota(ctx: StageContext) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Response:
-    """A response of the API server. ``meaning`` is ``admitted``, ``refused`` (by this quota) or None."""
+    """A response of the API server. ``meaning`` is ``admitted``, ``refused`` (by ``quota``) or None."""
 
     meaning: str | None
     message: str
+    quota: str = ""
+    is_other_rejection: bool = False
+    """Whether validation, a LimitRange or a policy has rejected the pod. The API server asks the quotas last."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,23 +143,26 @@ class QuotaAdmission:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAnswers:
-    """The admission results by pod name."""
+    """The admission results by pod name, and the ``spec`` of each recorded quota."""
 
     pods: Mapping[str, QuotaAdmission]
+    quotas: Mapping[str, JSON]
 
 
 def parse(raw: Raw) -> QuotaAnswers:
-    """Parse the responses; raise ParseError unless the quota existed before and after them."""
+    """Parse the responses; raise ParseError unless the same quotas applied before and after them."""
     try:
         responses = {name: json.loads(text) for name, text in raw.items() if name.startswith("answer-")}
         items = json.loads(raw["pods-after.json"])["items"]
         stored = {item["metadata"]["name"] for item in items}
-        quotas = [json.loads(raw[name]) for name in ("quota.json", "quota-after.json")]
-        limits = [(quota["spec"]["scopes"], quota["status"]["hard"]["pods"]) for quota in quotas]
-    except (ValueError, KeyError, TypeError) as error:
+        before = _parse_quotas(raw["quota.json"])
+        after = _parse_quotas(raw["quota-after.json"])
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError("quota answers", str(error)) from error
-    if any(scopes != ["BestEffort"] or most_pods != "0" for scopes, most_pods in limits):
-        raise ParseError("not a quota that forbids BestEffort pods, before and after", str(limits))
+    if before != after:
+        raise ParseError("the quotas changed while the pods were submitted", f"{before}, then {after}")
+    if not before:
+        raise ParseError("no ResourceQuota applied in the namespace", QUOTA_NAMESPACE)
     submitted = [_parse_pod_name(file) for file in responses]
     admissions = {}
     for name in dict.fromkeys(submitted + sorted(stored)):
@@ -124,7 +172,13 @@ def parse(raw: Raw) -> QuotaAnswers:
             stored=name in stored,
             source=f"answer-{name}-create.json:1",
         )
-    return QuotaAnswers(pods=admissions)
+    return QuotaAnswers(pods=admissions, quotas=before)
+
+
+def _parse_quotas(text: str) -> dict[str, JSON]:
+    """Return the ``spec`` of the quotas that take part in admission, by name."""
+    quotas = _list_items(json.loads(text))
+    return {quota["metadata"]["name"]: quota["spec"] for quota in quotas if _is_counted(quota)}
 
 
 def _parse_pod_name(file: str) -> str:
@@ -134,18 +188,43 @@ def _parse_pod_name(file: str) -> str:
 
 
 def parse_answer(response: Mapping[str, Any] | None) -> Response:
-    """Classify a response. Errors other than a rejection by this quota are inconclusive."""
+    """Classify a response. Errors other than a refusal by a quota are inconclusive."""
     if response is None:
         return Response(meaning=None, message="not submitted")
-    message = " ".join(str(response["stderr"]).split())
     if response["exit"] == 0:
         return Response(meaning="admitted", message=str(response["stdout"]).strip())
-    is_rejected = response["exit"] == 1 and all(part in message for part in REJECTION_PARTS)
-    return Response(meaning="refused" if is_rejected else None, message=message)
+    stderr = str(response["stderr"])
+    message = "; ".join(list_reasons(stderr)) or f"kubectl exited with status {response['exit']}"
+    if response["exit"] != 1 or message.startswith(QUOTA_NOT_READY):
+        return Response(meaning=None, message=message)
+    if refusal := QUOTA_REFUSAL.match(message):
+        return Response(meaning="refused", message=message, quota=refusal["quota"])
+    is_rejected = any(map(is_rejection, list_error_statuses(stderr)))
+    return Response(meaning=None, message=message, is_other_rejection=is_rejected)
+
+
+def _explain_unknown(pod: QuotaAdmission) -> UnknownPart | None:
+    """Return the error that the API server gave in place of an answer of the quotas."""
+    for response in (pod.create, pod.dry_run):
+        if response.is_other_rejection:
+            cause = f"is unknown, because the pod was rejected before any quota judged it ({response.message})"
+            return UnknownPart(cause, "change the pod or what rejects it")
+        if response.meaning is None:
+            return UnknownPart(f"is unknown, because no quota answered ({response.message})", "remove that cause")
+    return None
 
 
 POD = Record[QuotaAdmission](
-    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota", rule=RESPONSE)],
+    [
+        Field(
+            "answer",
+            lambda pod: pod.answer,
+            lambda pod: pod.source,
+            quantity="answer of the quota",
+            rule=RESPONSE,
+            why_unknown=_explain_unknown,
+        )
+    ],
     locate=locate_pod,
 )
 RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])
@@ -153,34 +232,43 @@ RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.p
 
 def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
     """Return the result for every pod, and that of the dry run if any differs."""
-    tones: dict[str | None, Tone] = {"refused": "bad-if-changed"}
+    tones: dict[str, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
-        dry = answers.pods[name].dry_run.meaning
-        real = answers.pods[name].create.meaning
+        dry = _format_response(answers.pods[name].dry_run)
+        real = _format_response(answers.pods[name].create)
         entries += [
             Entry(
                 (label,),
-                format_known(real),
+                real,
                 "Creation",
                 tones.get(real, ""),
                 subject=TableSubject(name, "answer of the quota"),
             ),
-            Entry((label,), format_known(dry), "Dry run", tones.get(dry, ""), is_default=dry == real),
+            Entry((label,), dry, "Dry run", tones.get(dry, ""), is_default=dry == real),
         ]
     return [Table(("Pod",), entries)]
 
 
+def _format_response(response: Response) -> str:
+    return "rejected before the quota" if response.is_other_rejection else format_known(response.meaning)
+
+
 def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
-    """List the messages with which the quota refused pods, once each, and the other errors by pod."""
+    """List why pods were not admitted. The default quota has one reason for all pods."""
     lines = []
+    has_default = answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
+    is_default_alone = has_default and len(answers.quotas) == 1
+    if not is_default_alone:
+        lines.append(f"Quotas: {', '.join(answers.quotas)}. An admitted pod counts against them for all later pods")
     for name, label in label_pods(answers.pods, labels):
         response = answers.pods[name].create
-        message = response.message.rpartition(" is forbidden: ")[2]
-        if response.meaning == "refused":
-            lines.append(f"The API server's reason: {message}")
-        elif response.meaning is None:
-            lines.append(f"{label}: {message}")
+        if response.quota == DEFAULT_QUOTA and is_default_alone:
+            lines.append(f"The API server's reason: {response.message}")
+        elif response.quota == DEFAULT_QUOTA and has_default:
+            lines.append(f"{label}: {response.message} (the lab's quota; manifests/quota.yaml.j2 replaces it)")
+        elif response.meaning != "admitted":
+            lines.append(f"{label}: {response.message}")
     return list(dict.fromkeys(lines))
 
 

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import json
+from unittest.mock import Mock
+
 import pytest
 
+from lab.nodes.host import Completed
 from lab.stages import quota
 from tests.helpers.captures import (
     Mutant,
@@ -23,6 +27,7 @@ from tests.helpers.captures import (
     versions,
     without,
 )
+from tests.helpers.raw import decide
 
 STAGE = "quota"
 EMPTY = ("quota-empty-block", "quota-fixed")
@@ -69,16 +74,73 @@ def test_the_table_shows_differing_and_missing_responses():
         ({"exit": 0, "stdout": "pod/x\n", "stderr": ""}, "admitted", "pod/x"),
         ({"exit": 0, "stdout": "pod/x\n", "stderr": "Warning: deprecated\n"}, "admitted", "pod/x"),
         ({"exit": 1, "stdout": "", "stderr": "Unable to\n connect"}, None, "Unable to connect"),
-        ({"exit": 1, "stdout": "", "stderr": ""}, None, ""),
-        (
-            {"exit": 1, "stdout": "", "stderr": "exceeded quota: no-besteffort, requested: pods=1, limited: pods=5"},
-            None,
-            "exceeded quota: no-besteffort, requested: pods=1, limited: pods=5",
-        ),
+        ({"exit": 1, "stdout": "", "stderr": ""}, None, "kubectl exited with status 1"),
     ],
 )
-def test_only_a_rejection_by_this_quota_counts(answer, meaning, message):
+def test_responses_that_are_no_refusal(answer, meaning, message):
     assert quota.parse_answer(answer) == quota.Response(meaning=meaning, message=message)
+
+
+FORBIDDEN = 'Error from server (Forbidden): error when creating "STDIN": pods "be" is forbidden: '
+REFUSED = "pods['be'].answer == 'refused'"
+BUDGET = {"kind": "ResourceQuota", "metadata": {"name": "budget"}, "spec": {"hard": {"pods": "2"}}}
+COUNTED = BUDGET | {"status": BUDGET["spec"]}
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        "exceeded quota: budget, requested: requests.cpu=1, used: requests.cpu=0, limited: requests.cpu=500m",
+        "failed quota: budget: must specify requests.cpu for: main",
+    ],
+)
+def test_a_refusal_by_any_quota_counts_and_names_it(reason):
+    raw = load("v1.37.1", STAGE) | dict.fromkeys(QUOTAS, json.dumps({"items": [COUNTED]}))
+    set_answer("be", stderr=f"Warning: deprecated\n{FORBIDDEN}{reason}\n")(raw)
+    judgements = decide(quota.STAGE, raw, REFUSED, f"not ({REFUSED})")
+
+    assert [judgement.verdict.name for judgement in judgements] == ["HELD", "FALSIFIED"]
+    assert f"be: {reason}" in quota.notes(quota.parse(raw), {})
+
+
+@pytest.mark.parametrize(
+    ("prefix", "reason", "cell"),
+    [
+        (FORBIDDEN, "maximum memory usage per Container is 1Gi", "rejected before the quota"),
+        ('The pods "be" is invalid: : ', "denied request: exceeded quota: x, y", "rejected before the quota"),
+        (FORBIDDEN, "status unknown for quota: budget, resources: pods", "unknown"),
+    ],
+)
+def test_another_rejection_is_unknown_with_its_cause(prefix, reason, cell):
+    raw = load("v1.37.1", STAGE)
+    set_answer("be", stderr=prefix + reason)(raw)
+    [judgement] = decide(quota.STAGE, raw, REFUSED)
+
+    assert judgement.verdict.name == "UNKNOWN"
+    assert reason in str(judgement)
+    assert read_tables(quota, quota.parse(raw))["be", "Creation"] == cell
+
+
+def test_the_default_quota_is_marked_among_those_of_the_user():
+    raw = load("v1.37.1", STAGE)
+    raw |= dict.fromkeys(QUOTAS, json.dumps({"items": [COUNTED, json.loads(raw["quota.json"])]}))
+
+    assert "the lab's quota" in quota.notes(quota.parse(raw), {})[-1]
+
+
+def test_the_quota_of_a_template_gets_the_namespace_and_is_awaited():
+    ctx = Mock()
+    ctx.experiment.get_settings.return_value.pods = ["be"]
+    ctx.experiment.render.return_value = json.dumps(BUDGET)
+    ctx.experiment.render_stage.return_value = {"quota": json.dumps(BUDGET)}
+    success = Completed(exit_status=0, stdout="", stderr="", seconds=0)
+    ctx.create_pod.return_value = ctx.kubectl.call.return_value = success
+    ctx.kubectl.get.side_effect = [{"items": [COUNTED, BUDGET | {"status": {}}]}, {"items": [COUNTED, COUNTED]}]
+
+    quota.collect(ctx)
+
+    assert "namespace: lab-quota" in ctx.kubectl.apply.call_args.args[0]
+    assert [call.args for call in ctx.kubectl.get.call_args_list] == [("resourcequota", "-n", "lab-quota")] * 2
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -126,14 +188,6 @@ def set_answer(name: str, **fields: object):
     def change(raw: Raw) -> None:
         for kind in KINDS:
             edit_json(raw, answer_file(name, kind), lambda data: data.update(fields))
-
-    return change
-
-
-def refuse_by(text: str):
-    def change(raw: Raw) -> None:
-        for kind in KINDS:
-            edit_text(raw, answer_file("be", kind), "no-besteffort", text)
 
     return change
 
@@ -219,7 +273,6 @@ MUTANTS = [
         )
         for kind in KINDS
     ),
-    Mutant(name="rejected by another quota", change=refuse_by("only-besteffort"), verdicts=unknown(CONTROLS)),
     Mutant(
         name="rejected for another reason",
         change=set_answer("be", stderr="Error from server: etcdserver: timeout"),
@@ -263,14 +316,6 @@ MUTANTS = [
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
 def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
-
-
-@pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_rejected_by_a_quota_with_the_same_name_prefix(version):
-    raw = load(version, STAGE)
-    refuse_by("no-besteffort-elsewhere")(raw)
-
-    assert verdicts(STAGE, version, raw)[CONTROLS] == "UNKNOWN"
 
 
 @pytest.mark.parametrize("status", [124, 137, 255])
