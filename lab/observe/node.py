@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from lab.core.model import Raw
+from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
@@ -22,14 +22,15 @@ from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.expected import NodeRules, PodTree, compute_expected
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
+from lab.rules.quantities import parse_quantity
 
 FILES = tuple(cgroups.UNITS)
 COMPARED = (WEIGHT, CPU_MAX, MEMORY_MAX)
 CGROUPS = "/sys/fs/cgroup"
 EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$")
 KEYED_VALUE = re.compile(r"^([a-zA-Z_][\w.]*) (\d+)$")
-DEFAULT_PERIOD = '"cpuCFSQuotaPeriod":"100ms"'
-DOUBLED = re.compile(r'(cpu\.max[": ]+)(\d+) ([248])00000\b')
+QUOTA = re.compile(r'(cpu\.max[": ]+)(\d+) (\d+)\b')
+DOUBLINGS = (2, 4, 8)
 """Under CPU starvation the kernel doubles a cgroup's quota and period (``cfs_period_timer: period too short, scaling
 up``). The ratio is unchanged, so such values are scaled back to the period that the kubelet set."""
 AdditionalFile = Sourced | dict[str, Sourced]
@@ -143,10 +144,11 @@ def detect_behaviour(raw: Raw) -> Behaviour:
 
 def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     """Parse pods and cgroups from a stage's raw output. The names of the stored files start with ``prefix``."""
-    raw = _restore_periods(raw)
     behaviour = detect_behaviour(raw)
     facts = parse_node_facts(raw["node-facts.txt"])
-    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
+    config = json.loads(raw.get("configz.json", "{}")).get("kubeletconfig", {})
+    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]), config)
+    raw = _restore_periods(raw, node.quota_period_us)
     all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json", counts_as_written=OldRule.WRITTEN_RESTARTS in raw)
     records = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
     records = add_sources(records, f"{prefix}cgroups.jsonl")
@@ -166,7 +168,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     return NodeSnapshot(
         pods=pods,
         parents=_observe_parents(output),
-        parents_expected=_compute_parent_weights(all_pods, facts.cpus),
+        parents_expected=_compute_parent_weights(all_pods, facts.cpus * 1000 - _compute_reserved_milli(config)),
         behaviour=behaviour,
         container_formula=f"{node.formula.name} (runc {facts.runc})",
     )
@@ -207,15 +209,46 @@ def _observe_parents(output: _NodeOutput) -> dict[str, ObservedCgroup]:
     return parents
 
 
-def build_node_rules(facts: NodeFacts, gates: Mapping[str, bool]) -> NodeRules:
-    """Return the properties of a node that affect the cgroup values of its pods."""
+def build_node_rules(facts: NodeFacts, gates: Mapping[str, bool], config: JSON | None = None) -> NodeRules:
+    """Return the properties of a node that affect the cgroup values of its pods. ``config`` is the kubelet's."""
+    config = config or {}
     minor = Version.parse(facts.kubelet).minor
+    has_exclusive_cpus = config.get("cpuManagerPolicy") == "static"
     return NodeRules(
         kubelet_minor=minor,
         formula=cgroups.select_weight_formula(facts.runc),
         memory_bytes=facts.memory_kib * 1024,
         pod_level=qos.is_gate_enabled(qos.POD_LEVEL_GATE, minor, gates),
+        enforces_cpu_limits=config.get("cpuCFSQuota", True),
+        quota_period_us=_parse_period_us(config.get("cpuCFSQuotaPeriod", "100ms")),
+        exempts_exclusive_cpus=has_exclusive_cpus and gates.get("DisableCPUQuotaWithExclusiveCPUs", minor >= 33),
+        pod_level_managers=gates.get("PodLevelResourceManagers", False),
     )
+
+
+def _parse_period_us(period: str) -> int:
+    """Parse a duration from ``1ms`` to ``1s``, which is the range that the kubelet accepts."""
+    seconds = parse_quantity(period.removesuffix("s"))
+    return int(seconds * 1_000_000)
+
+
+def _compute_reserved_milli(config: JSON) -> int:
+    """Return the millicores that the kubelet withholds from ``kubepods`` (``enforceNodeAllocatableCgroups``)."""
+    if "pods" not in config.get("enforceNodeAllocatable", ()):
+        return 0
+    if cpu_list := config.get("reservedSystemCPUs"):
+        return _count_cpus(cpu_list) * 1000
+    reserved = [config.get(key, {}).get("cpu", "0") for key in ("kubeReserved", "systemReserved")]
+    return sum(int(parse_quantity(cpus) * 1000) for cpus in reserved)
+
+
+def _count_cpus(cpu_list: str) -> int:
+    """Count the CPUs of a list such as ``0,2-3``."""
+    cpus: set[int] = set()
+    for part in cpu_list.split(","):
+        first, _, last = part.partition("-")
+        cpus.update(range(int(first), int(last or first) + 1))
+    return len(cpus)
 
 
 def _parse_extra_files(text: str, file: str) -> dict[str, dict[str, AdditionalFile]]:
@@ -245,19 +278,21 @@ def _parse_extra_file(lines: Sequence[Sourced]) -> AdditionalFile:
     return numbers or lines[-1]
 
 
-def _restore_periods(raw: Raw) -> Raw:
-    """Undo the kernel's doubling, unless the kubelet is configured with another period."""
-    if "configz.json" in raw and DEFAULT_PERIOD not in raw["configz.json"]:
-        return raw
+def _restore_periods(raw: Raw, period_us: int) -> Raw:
+    """Undo the kernel's doubling of the kubelet's period."""
+    factors = {period_us * factor: factor for factor in DOUBLINGS}
+    # A cgroup also has the default period if the kubelet's setting was ignored, which must stay visible.
+    factors.pop(cgroups.QUOTA_PERIOD_US, None)
+
+    def restore(match: re.Match[str]) -> str:
+        label, quota, period = match.groups()
+        factor = factors.get(int(period), 1)
+        return f"{label}{int(quota) // factor} {int(period) // factor}"
+
     restored = dict(raw)
     for name in ("cgroups.jsonl", "pods.json"):
-        restored[name] = DOUBLED.sub(_restore_period, raw[name])
+        restored[name] = QUOTA.sub(restore, raw[name])
     return restored
-
-
-def _restore_period(match: re.Match[str]) -> str:
-    label, quota, factor = match.groups()
-    return f"{label}{int(quota) // int(factor)} 100000"
 
 
 def _parse_files(contents: Mapping[str, str | None]) -> Files:
@@ -320,16 +355,17 @@ def _list_numbers(tasks: Sequence[Record], key: str) -> list[int]:
     return [int(task[key]) for task in tasks if task[key] is not None]
 
 
-def _compute_parent_weights(listed: Iterable[ListedPod], cpus: int) -> dict[str, int]:
+def _compute_parent_weights(listed: Iterable[ListedPod], allocatable_milli: int) -> dict[str, int]:
     """Follow ``setCPUCgroupConfig`` (``pkg/kubelet/cm/qos_container_manager_linux.go``)."""
     burstable_milli = 0
     for pod in listed:
-        if pod.status.qos_class == cgroups.BURSTABLE:
+        is_active = "nodeName" in pod.spec and pod.status.phase not in ("Succeeded", "Failed")
+        if is_active and pod.status.qos_class == cgroups.BURSTABLE:
             resources = read_pod(pod.spec)
             overhead = parse_resource_list(pod.spec, "overhead")
             burstable_milli += int(compute_pod_request(resources, "cpu", overhead) * 1000)
     shares = {
-        "kubepods.slice": cgroups.milli_cpu_to_shares(cpus * 1000),
+        "kubepods.slice": cgroups.milli_cpu_to_shares(allocatable_milli),
         "kubepods-burstable.slice": cgroups.milli_cpu_to_shares(burstable_milli),
         "kubepods-besteffort.slice": 2,
     }
@@ -363,6 +399,11 @@ def list_mismatches(pods: Iterable[ObservedPod]) -> list[str]:
     mismatches = []
     for pod in pods:
         for title, measured, computed in compare_with_expected(pod):
-            if measured is not None and measured != computed:
+            if measured is not None and not _agree(measured, computed):
                 mismatches.append(f"{title}: {measured}, formula gives {computed}")
     return mismatches
+
+
+def _agree(measured: object, computed: object) -> bool:
+    """Compare two values. Without a quota, the period in ``cpu.max`` has no effect."""
+    return measured == computed or all(str(value).startswith("max ") for value in (measured, computed))

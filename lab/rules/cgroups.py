@@ -48,6 +48,7 @@ MIN_SHARES = 2
 MAX_SHARES = 262144
 QUOTA_PERIOD_US = 100_000
 QUOTA_STEP_MILLI = 10
+MIN_QUOTA_US = 1000
 PAGE_BYTES = 4096
 
 GUARANTEED = "Guaranteed"
@@ -107,16 +108,18 @@ def select_weight_formula(runc_version: str) -> WeightFormula:
     return LOG_QUADRATIC if version >= (1, 3, 2) else LINEAR
 
 
-def compute_cpu_max(limit_milli: int) -> str:
+def compute_cpu_max(limit_milli: int, period_us: int = QUOTA_PERIOD_US) -> str:
     """Return ``cpu.max`` for a limit in millicores (0 for no limit): ``50000 100000`` or ``max 100000``.
 
-    Follows ``MilliCPUToQuota`` (``pkg/kubelet/cm/helpers_linux.go``) with the default period. The systemd cgroup
-    driver then rounds up to a whole percent of a CPU (``addCPUQuota``, ``opencontainers/cgroups``).
+    Follows ``MilliCPUToQuota`` (``pkg/kubelet/cm/helpers_linux.go``). The systemd cgroup driver
+    then rounds up to a whole percent of a CPU (``addCPUQuota``, ``opencontainers/cgroups``).
     """
     if limit_milli == 0:
-        return f"max {QUOTA_PERIOD_US}"
-    rounded = limit_milli + -limit_milli % QUOTA_STEP_MILLI
-    return f"{rounded * QUOTA_PERIOD_US // 1000} {QUOTA_PERIOD_US}"
+        return f"max {period_us}"
+    quota_us = max(limit_milli * period_us // 1000, MIN_QUOTA_US)
+    milli = math.ceil(quota_us * 1000 / period_us)
+    rounded = milli + -milli % QUOTA_STEP_MILLI
+    return f"{rounded * period_us // 1000} {period_us}"
 
 
 def parse_cpus(cpu_max: str) -> float | None:

@@ -2,13 +2,31 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from fractions import Fraction
 from typing import Any
 
-from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
-from lab.rules.defaults import PodResources, Requirements, parse_resource_list
-from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
+from lab.rules.cgroups import (
+    BEST_EFFORT,
+    BURSTABLE,
+    CPU_MAX,
+    GUARANTEED,
+    OOM,
+    QUOTA_PERIOD_US,
+    Files,
+    WeightFormula,
+    compute_cpu_max,
+)
+from lab.rules.defaults import COMPUTE, PodResources, Requirements, parse_resource_list
+from lab.rules.pods import (
+    compute_container_cgroup,
+    compute_container_limits,
+    compute_container_oom_score_adj,
+    compute_pod_cgroup,
+    compute_pod_limits,
+)
 
 REGULAR_CONTAINER = "container"
 SIDECAR = "sidecar"
@@ -34,6 +52,13 @@ class NodeRules:
     formula: WeightFormula
     memory_bytes: int
     pod_level: bool = True
+    enforces_cpu_limits: bool = True
+    """The kubelet's ``cpuCFSQuota``."""
+    quota_period_us: int = QUOTA_PERIOD_US
+    exempts_exclusive_cpus: bool = False
+    """Whether the CPU manager assigns exclusive CPUs, and these have no quota (kubernetes#127525)."""
+    pod_level_managers: bool = False
+    """Whether the CPU manager also serves pods with ``spec.resources``."""
 
     @property
     def protects_sidecars(self) -> bool:
@@ -89,10 +114,35 @@ def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str,
             sidecar=kind == SIDECAR and node.protects_sidecars,
         )
         files = compute_container_cgroup(resources, container, node.formula)
-        branches.append(Branch(name, kind, {**files, OOM: oom_score_adj}))
+        limit = compute_container_limits(resources, container)["cpu"]
+        cpu_max = _compute_quota(limit, node, is_exempt=_is_exempt(resources, container, qos, node))
+        branches.append(Branch(name, kind, {**files, CPU_MAX: cpu_max, OOM: oom_score_adj}))
     overhead = parse_resource_list(spec, "overhead")
     files = compute_pod_cgroup(resources, qos, overhead, node.kubelet_minor)
+    if pod_limit := compute_pod_limits(resources, qos, overhead, node.kubelet_minor).get("cpu"):
+        is_exempt = any(_is_exempt(resources, container, qos, node) for container in resources.all_containers)
+        files = {**files, CPU_MAX: _compute_quota(pod_limit, node, is_exempt=is_exempt)}
     return PodTree(qos=qos, parent=SLICES.get(qos, ""), files=files, branches=tuple(branches))
+
+
+def _compute_quota(limit: Fraction, node: NodeRules, *, is_exempt: bool) -> str:
+    """Return ``cpu.max`` under the kubelet's settings."""
+    if is_exempt or not node.enforces_cpu_limits or limit <= 0:
+        return compute_cpu_max(0, node.quota_period_us)
+    return compute_cpu_max(math.ceil(limit * 1000), node.quota_period_us)
+
+
+def _is_exempt(pod: PodResources, container: Requirements, qos: str, node: NodeRules) -> bool:
+    """Return whether exclusive CPUs replace a container's quota (``guaranteedCPUs``, ``policy_static.go``)."""
+    if not node.exempts_exclusive_cpus or qos != GUARANTEED:
+        return False
+    if pod.filled_block is not None and not node.pod_level_managers:
+        return False
+    for name in COMPUTE:
+        request = container.requests.get(name)
+        if not request or request != container.limits.get(name):
+            return False
+    return container.requests["cpu"].denominator == 1
 
 
 def iter_containers(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:
