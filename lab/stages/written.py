@@ -20,6 +20,8 @@ from lab.experiment.schema import StageSettings
 from lab.stages import quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import loads
+from functools import partial
+from lab.stages.eviction.stage import describe_unmet
 
 _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
 
@@ -31,6 +33,7 @@ class PodUse:
     settings: tuple[str, ...] = ("pods", "objects")
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
     needs_running_pods: bool = False
+    describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
 
 
 USES = {
@@ -38,8 +41,8 @@ USES = {
     "kernel": PodUse(settings=("pods", "objects", "files")),
     "quota": PodUse(override=lambda experiment, name: quota.POD_OVERRIDES),
     "cpu": PodUse(settings=("compare", "neighbour", "objects"), override=loads.choose_load, needs_running_pods=True),
-    "eviction": PodUse(needs_running_pods=True),
-    "eviction-priority": PodUse(needs_running_pods=True),
+    "eviction": PodUse(needs_running_pods=True, describe_unmet=partial(describe_unmet, "eviction")),
+    "eviction-priority": PodUse(needs_running_pods=True, describe_unmet=partial(describe_unmet, "eviction-priority")),
 }
 
 
@@ -65,7 +68,7 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     """Return a line for each written key that a stage does not honour."""
     if stage.name not in USES:
         return []
-    lines = []
+    lines = USES[stage.name].describe_unmet(experiment)
     settings = experiment.get_settings(stage.name)
     used = USES[stage.name].settings
     for key in StageSettings.__struct_fields__:

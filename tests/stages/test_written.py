@@ -116,3 +116,9 @@ def test_a_setting_of_another_stage_and_an_idle_pod_are_named(tmp_path):
         "stages.cpu.pods has no effect: this stage reads compare, neighbour, objects",
         "cases.web.busy is replaced with the default load in the cpu stage",
     ]
+
+
+@pytest.mark.parametrize(("hard", "is_named"), [("2Gi", True), ("100Mi", False)])
+def test_a_soft_threshold_is_named_if_the_hard_one_acts_first(tmp_path, hard, is_named):
+    cases = f'[kubelet]\nevictionSoft."memory.available" = "3Gi"\nevictionHard."memory.available" = "{hard}"'
+    assert bool(written.list_substitutions(by_name["eviction"], Scenario(cases=cases).load(tmp_path))) == is_named

@@ -20,6 +20,7 @@ from lab.observe.pods import has_readiness_probes
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages.cpu import loads
+from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
 """The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
@@ -154,6 +155,14 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
     return False
 
 
+def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the hog would now leave less memory, or wait longer for a soft threshold."""
+    if attempt.stage not in ("eviction", "eviction-priority"):
+        return False
+    threshold = select_threshold(recorded.read_kubelet_config(attempt), experiment.node.memory_mib)
+    return 0 < threshold.target_mib < 1000 or threshold.grace_s >= LONG_GRACE_S
+
+
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
     """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
     conditions: set[str] = set()
@@ -271,6 +280,12 @@ CHANGES = (
         before="the cpu stage replaced the written loads with one busy process, and one per CPU in the neighbour",
         affects=_had_load_replaced,
         invalidates=True,
+    ),
+    RevisionChange(
+        revision=10,
+        name="threshold",
+        before="the eviction stages left 1000 MiB available for at most four minutes, whatever the threshold",
+        affects=_needs_other_pressure,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -36,6 +36,8 @@ from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_b
 from lab.stages.eviction.report import notes, tables
 from lab.stages.eviction.threshold import Threshold, compute_reserved_mib, select_threshold
 from lab.stages.eviction.values import RECORD
+from lab.manifest.workloads import get_mapping
+from lab.stages.eviction.threshold import SIGNAL
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
@@ -76,7 +78,8 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
     case = experiment.cases[name]
     first, *others = spec["containers"]
     allocations = [(spec, _compute_usage_mib(experiment, name)), (first, case.memory_mib)]
-    for container in others:
+    sidecars = [container for container in spec.get("initContainers", ()) if container["name"] in case.running_containers]
+    for container in (*others, *sidecars):
         load = case.get_load(container["name"])
         allocations.append((container, load.memory_mib))
     for owner, allocated_mib in allocations:
@@ -89,6 +92,21 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
 
 def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
     return select_threshold({**KUBELET, **experiment.kubelet}, capacity_mib)
+
+
+def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
+    """Return a line for each setting that the pressure of the stage may not wait for."""
+    lines = []
+    for name in select_pods(stage, experiment):
+        if 0 < experiment.cases[name].lives_s < estimate(stage, experiment):
+            lines.append(f"cases.{name}.lives_s can end the container before the {stage} stage evicts it")
+    if SIGNAL not in get_mapping(experiment.kubelet, "evictionSoft"):
+        return lines
+    capacity_mib = experiment.node.memory_mib
+    hard = select_threshold({**KUBELET, **experiment.kubelet, "evictionSoft": {}}, capacity_mib)
+    if hard.mib > min(params(Options())["target_mib"], _find_threshold(experiment, capacity_mib).target_mib):
+        lines.append(f"kubelet.evictionSoft does not decide the {stage} stage, which also crosses evictionHard")
+    return lines
 
 
 def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold, pods_mib: int) -> None:
@@ -311,6 +329,7 @@ STAGE = Stage(
     tables=tables,
     notes=notes,
     explain_missing=explain_missing,
+    is_final=lambda evictions: evictions.is_valid and not any(entry.problems for entry in evictions.repetitions),
 )
 
 PRIORITY_STAGE = dataclasses.replace(
