@@ -236,6 +236,11 @@ def _compute_reserved_milli(config: JSON) -> int:
     """Return the millicores that the kubelet withholds from ``kubepods`` (``enforceNodeAllocatableCgroups``)."""
     if "pods" not in config.get("enforceNodeAllocatable", ()):
         return 0
+    return sum_reserved_milli(config)
+
+
+def sum_reserved_milli(config: Mapping[str, Any]) -> int:
+    """Return the millicores that a kubelet configuration takes from the node's allocatable CPU."""
     if cpu_list := config.get("reservedSystemCPUs"):
         return _count_cpus(cpu_list) * 1000
     reserved = [config.get(key, {}).get("cpu", "0") for key in ("kubeReserved", "systemReserved")]

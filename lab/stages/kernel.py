@@ -203,6 +203,7 @@ STAGE = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    is_final=qos_class.has_unscheduled_pod,
 )
 
 

@@ -47,7 +47,7 @@ def collect(ctx: StageContext) -> None:
     kubectl.apply(ctx.experiment.render("quota-namespace"))
     kubectl.apply(_render_quota(ctx.experiment))
     ctx.apply_objects("quota", **POD_OVERRIDES)
-    selected = [DEFAULT_QUOTA] if _has_only_default_quota(ctx.experiment) else []
+    selected = [DEFAULT_QUOTA] if has_only_default_quota(ctx.experiment) else []
     query = ("resourcequota", *selected, "-n", QUOTA_NAMESPACE)
     _wait_for_quotas(ctx, query)
     ctx.save("quota.json", kubectl.get_text(*query))
@@ -82,7 +82,8 @@ def _render_quota(experiment: Experiment) -> str:
     return render_objects(objects, QUOTA_NAMESPACE)
 
 
-def _has_only_default_quota(experiment: Experiment) -> bool:
+def has_only_default_quota(experiment: Experiment) -> bool:
+    """Return whether the stage applies no quota of another name."""
     rendered = experiment.render_stage("quota", "quota", **POD_OVERRIDES)
     objects = [obj for manifest in rendered.values() for obj in _load_objects(manifest)]
     names = [obj["metadata"].get("name") for obj in objects if obj["kind"] == "ResourceQuota"]
@@ -275,7 +276,7 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 STAGE = Stage(
     name="quota",
     measures_time=False,
-    title="Admission with a quota that forbids BestEffort",
+    title="Admission by ResourceQuotas",
     version=1,
     scripts=("node_facts.sh",),
     pods=pods,
@@ -286,4 +287,5 @@ STAGE = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    is_final=lambda answers: all(pod.answer or pod.create.is_other_rejection for pod in answers.pods.values()),
 )

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 import yaml
@@ -20,7 +21,6 @@ from lab.experiment.schema import StageSettings
 from lab.stages import quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import loads
-from functools import partial
 from lab.stages.eviction.stage import describe_unmet
 
 _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")

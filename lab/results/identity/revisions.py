@@ -163,6 +163,14 @@ def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
     return 0 < threshold.target_mib < 1000 or threshold.grace_s >= LONG_GRACE_S
 
 
+def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
+    if attempt.stage != "quota" or not experiment.select_objects("quota"):
+        return False
+    from lab.stages import quota
+
+    return not quota.has_only_default_quota(experiment)
+
+
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
     """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
     conditions: set[str] = set()
@@ -286,6 +294,12 @@ CHANGES = (
         name="threshold",
         before="the eviction stages left 1000 MiB available for at most four minutes, whatever the threshold",
         affects=_needs_other_pressure,
+    ),
+    RevisionChange(
+        revision=10,
+        name="quotas",
+        before="the quota stage did not wait until your own quotas applied",
+        affects=_has_further_quotas,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

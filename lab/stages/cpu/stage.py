@@ -22,6 +22,7 @@ from lab.experiment import Experiment
 from lab.kubernetes.kubectl import parse_object
 from lab.nodes.host import Command, Deadline
 from lab.nodes.local import load
+from lab.observe.node import sum_reserved_milli
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
@@ -108,11 +109,9 @@ def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
     """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
     neighbour = select_neighbour(experiment)
     reserved = _compute_request(experiment, neighbour) + _compute_request(experiment, "critical")
-    for key in ("kubeReserved", "systemReserved"):
-        # The kubelet reports an invalid value, and ignores both settings if it has a list of reserved CPUs.
-        with suppress(ParseError, AttributeError):
-            if "reservedSystemCPUs" not in experiment.kubelet:
-                reserved += parse_resource_list(experiment.kubelet, key).get("cpu", 0)
+    # The kubelet reports an invalid value.
+    with suppress(ParseError, AttributeError, TypeError, ValueError):
+        reserved += Fraction(sum_reserved_milli(experiment.kubelet), 1000)
     return {name: math.ceil(reserved + _compute_request(experiment, name)) for name in select_pods(experiment)}
 
 

@@ -19,6 +19,7 @@ from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object
+from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
 from lab.observe.pods import find_critical_pods
 from lab.rules import ranking
@@ -34,10 +35,8 @@ from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
 from lab.stages.eviction.report import notes, tables
-from lab.stages.eviction.threshold import Threshold, compute_reserved_mib, select_threshold
+from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mib, select_threshold
 from lab.stages.eviction.values import RECORD
-from lab.manifest.workloads import get_mapping
-from lab.stages.eviction.threshold import SIGNAL
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
@@ -78,7 +77,9 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
     case = experiment.cases[name]
     first, *others = spec["containers"]
     allocations = [(spec, _compute_usage_mib(experiment, name)), (first, case.memory_mib)]
-    sidecars = [container for container in spec.get("initContainers", ()) if container["name"] in case.running_containers]
+    sidecars = [
+        container for container in spec.get("initContainers", ()) if container["name"] in case.running_containers
+    ]
     for container in (*others, *sidecars):
         load = case.get_load(container["name"])
         allocations.append((container, load.memory_mib))
