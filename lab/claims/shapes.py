@@ -25,7 +25,8 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
     containers: list[str] = []
     for name, case in experiment.cases.items():
         if name not in HELPERS and case.template == POD_TEMPLATE:
-            pods.append(experiment.name_pod(name))
+            # Only a step makes a pod static.
+            pods.append(experiment.name_pod(name) if stage == "steps" else name)
             containers += case.containers
     files = to_tuple(experiment.get_settings(stage).files)
     return {

@@ -175,3 +175,10 @@ def test_a_pod_that_cannot_start_gets_its_cause_once_and_no_advice_to_repeat(exp
     output = "".join(capfd.readouterr())
     assert output.count("cannot be scheduled") == 1
     assert "lab run" not in output + Path("results/summary.md").read_text()
+
+
+def test_a_key_that_the_stage_ignores_is_named_beside_the_answer(experiment, node, capfd):
+    Path("manifests/cases.toml").write_text("cases.emp-burstable.static = true")
+    assert main(RUN) == EXIT_OK
+    for text in (*capfd.readouterr(), Path("results/summary.md").read_text()):
+        assert "cases.emp-burstable.static has no effect in the class stage" in text

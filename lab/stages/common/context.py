@@ -95,6 +95,8 @@ class StageContext:
     seed: int
     progress: Callable[[str], None]
     status: Callable[[str, float], None] = lambda text, done: None
+    logs_causes: bool = True
+    """Whether the cause of a failure is logged at once. Otherwise the report of the run gives it."""
     take_turn: Callable[[], AbstractContextManager[None]] = nullcontext
     """Hold this during CPU-bound preparation: nodes that share cores then prepare while the others wait."""
     load: LoadLog = field(default_factory=LoadLog)
@@ -345,7 +347,7 @@ class StageContext:
             stuck = {name: obstacle.text for name, obstacle in obstacles.items()} | absent
             for name in stuck.keys() - reported:
                 reported.add(name)
-                self.progress(f"{name}: {stuck[name]}")
+                self.progress(f"{name}: {stuck[name]}" if self.logs_causes else f"pod {name} does not start")
             late = {}
             for name, pod in pods.items():
                 if name in stuck:
