@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
 
 from lab.answers.paths import follow
 from lab.core.texts import read_if_possible
+from lab.manifest.read import KeyPath
 from lab.report.subjects import Subject
 from lab.tools.reader.parts import ObjectPart, PodPart, is_secret
 
@@ -22,7 +22,7 @@ def build_subject(part: ObjectPart) -> Subject:
         line=part.line,
         manifest=None if is_secret(part.value) else dict(part.value),
         locate=lambda keys: part.written.line((*template, *keys)) if part.written else None,
-        trace=lambda keys: _trace_value(follow(part.value, keys)[1], part.item.file, part.unit.settings),
+        trace=lambda keys: _trace_value(part, keys),
         key=part.key,
     )
 
@@ -34,13 +34,24 @@ def qualify(title: str, file: str, values: str, overlay: str | None) -> str:
     return f"{title} with {values}" if values else title
 
 
-def _trace_value(value: object, own_file: str, settings: Sequence[str]) -> str:
-    """Return the only line of the ``settings`` with a value, as ``FILE:LINE``, unless the object's own file has it."""
-    pattern = re.compile(rf"""[-:,\[]\s*["']?{re.escape(str(value))}["']?\s*(?:$|[,\]}}#])""")
-    if not (value and isinstance(value, str) and settings) or _list_places(pattern, own_file):
+def _trace_value(part: ObjectPart, keys: KeyPath) -> str:
+    """Return the only line of a patch or values file with a field's value, unless the object's own file has it."""
+    _, value = follow(part.value, keys)
+    pattern = _build_pattern(keys[-1], value) if keys and part.unit.settings else None
+    if pattern is None or _list_places(pattern, part.item.file):
         return ""
-    places = [place for file in settings for place in _list_places(pattern, file)]
+    places = [place for file in part.unit.settings for place in _list_places(pattern, file)]
     return places[0] if len(places) == 1 else ""
+
+
+def _build_pattern(key: object, value: object) -> re.Pattern[str] | None:
+    """Unrelated fields often have the same number, so it must follow its key, or the ``value`` of a JSON patch."""
+    if isinstance(value, bool) or not isinstance(value, str | int | float) or value == "":
+        return None
+    start = r"[-:,\[]"
+    if isinstance(key, str) and not isinstance(value, str):
+        start = rf"""\b(?:{re.escape(key)}|value)["']?\s*:"""
+    return re.compile(rf"""{start}\s*["']?{re.escape(str(value))}["']?\s*(?:$|[,\]}}#])""")
 
 
 def _list_places(pattern: re.Pattern[str], file: str) -> list[str]:
