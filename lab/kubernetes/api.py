@@ -28,6 +28,8 @@ _PATHS = {
 _KINDS = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
 _APPLY_QUERY = "fieldManager=kubectl&force=true&fieldValidation=Strict"
 _TIMEOUT_S = 60.0
+_MAX_BODY_BYTES = 3 * 1024 * 1024
+"""The API server's ``MaxRequestBodyBytes``, which no flag changes."""
 _WARNING = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
 
 
@@ -123,7 +125,9 @@ class Api:
         data = None
         if body is not None:
             headers["Content-Type"] = "application/apply-patch+yaml" if method == "PATCH" else "application/json"
-            data = json.dumps(body)
+            # The server reads one byte beyond its limit, refuses the request, and closes the connection.
+            # A client that is still sending then loses the reply.
+            data = json.dumps(body).encode()[: _MAX_BODY_BYTES + 1]
         try:
             return self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
         except requests.RequestException as error:
