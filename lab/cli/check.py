@@ -6,6 +6,7 @@ import platform
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 CONTAINER_COMMAND = """\
 docker run --rm -v "$PWD:/src:ro" -v node-lab:/root/.cache -w /src \\
-  python:3.12-alpine sh -c "apk add -q git helm uv &&
+  condaforge/miniforge3 sh -c "mamba install -qy kubernetes-helm uv &&
   uvx --from git+$NODE_LAB_REPO lab check . --versions 1.36,1.37"
 """
 
@@ -48,6 +49,7 @@ def check(
     ] = None,
     download: DownloadOption = False,
     allow_unjudged: AllowUnjudgedOption = False,
+    strict: Annotated[bool, typer.Option("--strict", help="Fail if any object may be unjudged.")] = False,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", metavar="GATE", help="A feature gate: NAME=false.")
     ] = None,
@@ -65,10 +67,13 @@ def check(
     Example:
       lab check deploy --versions 1.36,1.37
 
-    Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a part that could not be judged; 2 invalid input
-    or system; 5 a server or a tool failed.
+    Exit code: 0 passed; 1 a new rejection, a lower QoS class, or a manifest, chart or kustomization that cannot be
+    read, rendered or validated; 2 invalid input or system; 5 a server or a tool failed. Other gaps, such as unused or
+    incomplete values, missing CRDs and unrendered releases, fail only with --strict.
     """
     set_verbose(verbose or console.is_verbose())
+    if strict and allow_unjudged:
+        raise UsageError("--strict and --allow-unjudged exclude each other: pass only one of them")
     _require_system()
     from lab.kubernetes.releases import KNOWN, Releases
     from lab.runner.cells import require_all_items
@@ -97,6 +102,7 @@ def check(
             downloader=make_downloader(download),
         )
         verdict = steps.check(selection, cells, servers, allows_unjudged=allow_unjudged)
+    verdict = replace(verdict, is_strict=strict, typed_versions=versions)
     warn_about_unused_patterns(exclusions)
     with redirect_stdout(sys.stderr) if as_json else nullcontext():
         output.show_verdict(verdict, exclusions)

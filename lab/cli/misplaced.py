@@ -19,7 +19,6 @@ _TAKE_MANIFESTS = ("why", "try", "scan", "check")
 _STAGE_OPTIONS = ("--stage", "--stages")
 _WORDS = re.compile(r"[A-Za-z][A-Za-z, -]*")
 _REPORT_OPTIONS = {".html": "--html", ".htm": "--html", ".xml": "--junit"}
-_IMPLIED_BY_CHECK = {"--render": "renders charts and kustomizations", "--strict": "fails if the upgrade does harm"}
 _KIND_AND_NAME = re.compile(r"([A-Za-z]+)(\.[a-z0-9.]+)?/[a-z0-9][a-z0-9.-]*")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json", ".toml")
 _URL = re.compile(r"https?://")
@@ -58,13 +57,11 @@ class CommandLine:
 def reject_implied_flags(name: str, arguments: Sequence[str]) -> None:
     """Raise UsageError with the right command if a flag of `lab try` asks `lab check` for what it always does."""
     end = arguments.index("--") if "--" in arguments else len(arguments)
-    flags = [flag for flag in _IMPLIED_BY_CHECK if flag in arguments[:end]]
-    if name != "check" or not flags:
+    if name != "check" or "--render" not in arguments[:end]:
         return
-    actions = ", and always ".join(_IMPLIED_BY_CHECK[flag] for flag in flags)
-    rest = [argument for argument in arguments[:end] if argument not in flags]
+    rest = [argument for argument in arguments[:end] if argument != "--render"]
     command = _format(name, *rest, *arguments[end:])
-    raise UsageError(f"`lab check` always {actions}. Omit {' and '.join(flags)}:{command}")
+    raise UsageError(f"`lab check` always renders charts and kustomizations. Omit --render:{command}")
 
 
 def check_operands(line: CommandLine) -> None:

@@ -32,6 +32,14 @@ def measure_height(lines: Iterable[Line]) -> int:
 
 
 def _wrap(line: Line, width: int) -> list[str]:
+    rows = _wrap_text(line, width)
+    if not line.command:
+        return rows
+    joined = f"{rows[-1]} {line.command}"
+    return [*rows[:-1], joined] if len(joined) <= width else [*rows, "  " * line.depth + line.command]
+
+
+def _wrap_text(line: Line, width: int) -> list[str]:
     if line.depth == 1:
         return wrap(f"- {line.text}", width, hang=2)
     return wrap(line.text, width, "  " * line.depth, hang=2 if line.depth else 0)

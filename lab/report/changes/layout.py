@@ -63,6 +63,8 @@ class Line(NamedTuple):
     depth: int = 0
     is_heading: bool = False
     is_worse: bool = False
+    command: str = ""
+    """Follows the text on the terminal. It is never wrapped, so that a copy has all of its flags."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

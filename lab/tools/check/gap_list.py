@@ -9,6 +9,7 @@ from lab.report.changes.layout import Line
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.tools.check.closing import count_nouns
+from lab.tools.check.commands import fill_command
 from lab.tools.check.subjects import qualify
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
@@ -25,31 +26,32 @@ def list_gaps(verdict: CheckVerdict, program: str, gate: str, *, is_terse: bool 
     others = {gap: members for gap, members in groups.items() if gap not in failing}
     if failing:
         yield Line(f"Not judged, which fails {gate}", is_heading=True, is_worse=True)
-        yield from _list_whole(failing, program)
+        yield from _list_whole(failing, verdict, program)
     if not others:
         return
     if console.is_verbose() or (sum(map(len, others.values())) <= MAX_LISTED and not is_terse):
         yield Line("Not judged", is_heading=True)
-        yield from _list_whole(others, program)
+        yield from _list_whole(others, verdict, program)
         return
     yield Line("Not judged (--verbose lists all)", is_heading=True)
     folded = [gap for gap in others if is_terse and not gap.fails() and gap is not Gap.NO_DEFINITION]
     for gap, members in others.items():
         if gap not in folded:
-            yield Line(f"{_name_briefly(gap, members)}: {_explain(gap, program)}", 1)
+            yield _explain(f"{_name_briefly(gap, members)}:", gap, verdict, program)
     if folded:
         yield Line(f"For other reasons: {count_nouns(member for gap in folded for member in others[gap])}.", 1)
 
 
-def _list_whole(groups: Mapping[Gap, Sequence[Unjudged]], program: str) -> Iterator[Line]:
+def _list_whole(groups: Mapping[Gap, Sequence[Unjudged]], verdict: CheckVerdict, program: str) -> Iterator[Line]:
     for gap, members in groups.items():
-        yield Line(f"Because {_explain(gap, program)}", 1)
+        yield _explain("Because", gap, verdict, program)
         yield from (Line(describe_unjudged(member), 2) for member in members)
 
 
-def _explain(gap: Gap, program: str) -> str:
-    advice = WORDS[gap].advise(program)
-    return f"{WORDS[gap].reason}. {advice[:1].upper()}{advice[1:]}".rstrip()
+def _explain(opening: str, gap: Gap, verdict: CheckVerdict, program: str) -> Line:
+    words = WORDS[gap]
+    text = f"{opening} {words.reason}. {words.remedy[:1].upper()}{words.remedy[1:]}"
+    return Line(text.rstrip(), 1, command=fill_command(words.command, verdict, program))
 
 
 def describe_unjudged(part: Unjudged) -> str:

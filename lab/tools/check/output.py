@@ -15,7 +15,7 @@ from lab.report.changes.layout import Layout, Line, lay_out, summarize
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.terminal.outline import measure_height, show_lines
-from lab.tools.check.closing import write_last_line
+from lab.tools.check.closing import list_closing_lines, write_last_line
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.definitions import list_definitions
 from lab.tools.check.gap_list import MAX_NAMED, list_gaps
@@ -44,7 +44,10 @@ def show_verdict(verdict: CheckVerdict, exclusions: Exclusions) -> None:
     if measure_height(lines) > MAX_LINES:
         lines = list(_lay_out_answer(verdict, exclusions, is_terse=True))
     show_lines(lines)
-    console.show_line(f"\n{printable(write_last_line(verdict))}", "bold red" if verdict.exit_code else "bold green")
+    console.show_line("")
+    for line in list_closing_lines(verdict):
+        console.show_line(printable(line))
+    console.show_line(printable(write_last_line(verdict)), "bold red" if verdict.exit_code else "bold green")
 
 
 def _lay_out_answer(verdict: CheckVerdict, exclusions: Exclusions, *, is_terse: bool) -> Iterator[Line]:

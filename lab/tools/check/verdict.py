@@ -42,6 +42,10 @@ class CheckVerdict:
     unjudged: Sequence[Unjudged] = ()
     has_charts: bool = False
     allows_unjudged: bool = False
+    is_strict: bool = False
+    """Whether every gap that may hide an object fails. `lab try --strict` does not set it."""
+    typed_versions: str = ""
+    """The argument of ``--versions``, if it is known. It can name a folder, which a cell does not."""
 
     @classmethod
     def reach(
@@ -85,6 +89,8 @@ class CheckVerdict:
 
     def is_failure(self, gap: Gap) -> bool:
         """Return whether a part with this gap fails the check."""
+        if self.is_strict:
+            return gap.may_hide_object
         return gap.fails(allows_unjudged=self.allows_unjudged)
 
     def list_failures(self, further: Iterable[ChangeEntry] = ()) -> list[str]:

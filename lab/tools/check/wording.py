@@ -13,25 +13,24 @@ class Words(NamedTuple):
     reason: str
     counted: tuple[str, str] = ("was not judged", "were not judged")
     remedy: str = ""
-
-    def advise(self, program: str) -> str:
-        """Return the remedy for the user of a command, such as ``lab check``."""
-        return self.remedy.format(program=program)
+    command: str = ""
+    """The template of a command of the lab, which follows the remedy."""
 
 
-_PIPE = "| {program} -"
+_PIPE = "| {program} - {flags}"
 RENDERERS = {
-    "fluxcd.io": f"flux-local build all --enable-helm --no-skip-secrets --no-skip-crds . {_PIPE}",
+    "fluxcd.io": f"flate build all --path . -o yaml --skip-crds=false {_PIPE}",
     "argoproj.io": f"argocd app list -o name | xargs -n1 argocd app manifests {_PIPE}",
     "cattle.io": f"helm get manifest RELEASE {_PIPE}",
 }
 """The pipe that shows what a controller deploys, by the end of its API group."""
+HELMFILE_PIPE = f"helmfile template -f {{file}} {_PIPE}"
 WORDS = {
     Gap.TOOL_MISSING: Words("a program is missing", remedy="install it; charts need helm 3.16 or later."),
     Gap.TOOL_FAILED: Words("helm or Kustomize could not finish", remedy="repeat the check with free memory and disk."),
     Gap.NO_LONGER_RENDERS: Words("helm renders it only for an earlier version"),
     Gap.UNREADABLE: Words("the file cannot be read"),
-    Gap.TEMPLATE: Words("the file is a template", remedy=f"pass the rendered manifests: COMMAND {_PIPE}"),
+    Gap.TEMPLATE: Words("the file is a template", remedy="pass the rendered manifests:", command=f"COMMAND {_PIPE}"),
     Gap.NO_HEADER: Words("it lacks its apiVersion or kind", ("lacks its header", "lack their header")),
     Gap.BUILD_FAILED: Words("the kustomization could not be built"),
     Gap.CHART_FAILED: Words("helm could not render the chart"),
@@ -59,7 +58,10 @@ WORDS = {
         "-n selects another namespace", ("is in another namespace", "are in other namespaces"), "omit -n."
     ),
     Gap.ENCRYPTED: Words(
-        "it is encrypted", ("is encrypted", "are encrypted"), f"pass the plain text: sops decrypt FILE {_PIPE}"
+        "it is encrypted",
+        ("is encrypted", "are encrypted"),
+        "pass the plain text:",
+        command=f"sops decrypt FILE {_PIPE}",
     ),
     Gap.PATCH: Words("it is a patch that no build has applied", ("is a patch", "are patches")),
     Gap.INCOMPLETE_BASE: Words(
@@ -69,13 +71,19 @@ WORDS = {
     Gap.COMPONENT: Words("no kustomization of the input includes the component"),
     Gap.EMPTY: Words("it renders no object"),
     Gap.VALUES_FAILED: Words(
-        "it does not render with these values alone", remedy="pass all values files to `lab check` with -f."
+        "it does not render with these values alone",
+        remedy="pass all values of that chart:",
+        command="lab check CHART -f FILE -f FILE {flags}",
     ),
-    Gap.VALUES_UNUSED: Words("no chart was rendered with it", remedy="if it has values: lab check CHART -f FILE"),
+    Gap.VALUES_UNUSED: Words(
+        "no chart was rendered with it", remedy="if it has values:", command="lab check CHART -f FILE {flags}"
+    ),
     Gap.RELEASE: Words("the lab does not render a controller's release"),
     Gap.GIT_SOURCE: Words("Argo CD or Flux deploys it from elsewhere, or with its own settings"),
     Gap.NO_OBJECT: Words("it is no manifest that kubectl could read", ("is a fragment", "are fragments")),
-    Gap.OTHER_FORMAT: Words("it is no YAML or JSON file", remedy=f"pass the generated manifests: COMMAND {_PIPE}"),
+    Gap.OTHER_FORMAT: Words(
+        "it is no YAML or JSON file", remedy="pass the generated manifests:", command=f"COMMAND {_PIPE}"
+    ),
     Gap.NOT_ENTERED: Words("the folder is hidden or a link", remedy="name each as an argument."),
     Gap.TOOL_SETTINGS: Words(
         "it has no metadata, as the settings of a tool", ("configures a tool", "configure a tool")

@@ -69,6 +69,11 @@ class Gap(enum.Enum):
         """Return whether it fails the check. ``--allow-unjudged`` excuses only facts about the input."""
         return self in _ALWAYS_FAILING or (self in _FAILING and not allows_unjudged)
 
+    @property
+    def may_hide_object(self) -> bool:
+        """Whether such a part could hold an object that the user has selected. It fails `lab check --strict`."""
+        return self not in (Gap.OTHER_NAMESPACE, Gap.EMPTY, Gap.TOOL_SETTINGS, Gap.NO_OBJECT)
+
 
 _ALWAYS_FAILING = frozenset({Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT, Gap.NO_LONGER_RENDERS})
 _FAILING = frozenset(

@@ -83,7 +83,7 @@ CASES = {
     "behind a placeholder for its namespace": Case({"a.yaml": write_policy(name="a, namespace: '${NS}'")}, 1, NEWLY_REJECTED),
     "only an unknown field": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 0, 'Rejected by both versions - unknown field "date"'),
     "an unknown field on one version": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 1, "Failed: 1 object rejected", f". {ONE}"),
-    "an undecodable object": Case({"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS}, 1, "1 was never validated"),
+    "an undecodable object": Case({"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS}, 1, "1 object was never validated"),
     "a group without a dot": Case({"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'),
     "a beta API that is off": Case({"a.yaml": write_object("DeviceClass", "card", "resource.k8s.io/v1beta1"), "b.yaml": SETTINGS}, 1, "no matches for kind"),
     "a group that is off": Case({"a.yaml": write_object("StorageVersion", "a", "internal.apiserver.k8s.io/v1alpha1"), "b.yaml": SETTINGS}, 1, "no API that is on by default"),
@@ -101,12 +101,12 @@ CASES = {
     "a pod that Pod Security refuses": Case({"a.yaml": join(RESTRICTED, EMPTY_BLOCK)}, 1, "Failed: 1 pod rejected", f". {ONE}"),
     "the classes and the account of a pod": Case({"a.yaml": write_deployment(pod="priorityClassName: high, runtimeClassName: kata, serviceAccountName: web")}, 0, "Passed", f". {ONE}"),
     "a mistyped namespace": Case({"a.yaml": join(write_object("Namespace", "shop"), write_object("ClusterRole", "a", "rbac.authorization.k8s.io/v1"), write_policy(name="a, namespace: shop"))}, 2, "pass -n with one of shop", f". -n shpo {BOTH}"),
-    "a namespace without pods": Case({"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)}, 1, "1 is in another namespace", f". -n edge {BOTH}"),
+    "a namespace without pods": Case({"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)}, 1, "1 object is in another namespace", f". -n edge {BOTH}"),
     "an empty version": Case({"a.yaml": POLICY}, 2, "has an empty item", f". --versions={OLD},"),
     "nothing to judge": Case({"README.md": POLICY}, 2, "no Kubernetes object is left"),
     "an unreadable file": Case({"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"),
     "an unreadable file beside a rejection": Case({"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"),
-    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "Passed: 1 of 2 objects compared; 1 lacks its CRD;"),
+    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "1 object lacks its CRD. Passed: 1 of 2 objects"),
     "a definition in each environment": Case(
         {"prod/a.yaml": join(write_definition("two.example"), gauge("two.example")), "dev/a.yaml": join(write_definition("two.example", "v2"), gauge("two.example", "v2"))},
         0, "Passed: 4 of 4 objects judged;", f". {ONE}",
@@ -118,7 +118,7 @@ CASES = {
         },
         1, "Gauge small (prod/a.yaml:1)",
     ),
-    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", size="{type: string}"), gauge("both.example"))}, 0, "1 has conflicting CRDs"),
+    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", size="{type: string}"), gauge("both.example"))}, 0, "1 object has conflicting CRDs"),
     "a rejection by one of two equally near definitions": Case({"a.yaml": join(write_definition("tie.example"), write_definition("tie.example", size=INT32), gauge("tie.example"))}, 1, NEWLY_REJECTED),
     "a quoted and an unquoted number": Case({"a.yaml": f"{SETTINGS}data: {{a: 1.10}}", "b.yaml": f"{SETTINGS}data: {{a: '1.10'}}"}, 1, "rejects 1 of 2", f". {ONE}"),
     "an unrendered template": Case({"a.yaml": VALID, "b.yaml.j2": SETTINGS}, 1, "the file is a template"),
@@ -138,15 +138,15 @@ CASES = {
     "a generated name": Case(write_chart(a=write_object("ConfigMap", "a{{ randNumeric 9 }}", rest="date: {}")), 0, "1 of 1 object compared; 1 rejected by both"),
     "broken values with any name": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/prod.yaml": "office: a\n\tb: c"}, 1, "cannot be read. app/prod.yaml"),
     "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object. next"),
-    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 is a patch", f". {ONE}"),
-    "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 is encrypted", f". {ONE}"),
+    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 object is a patch", f". {ONE}"),
+    "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 object is encrypted", f". {ONE}"),
     "a base that its overlay corrects": Case(
         {"base/a.yaml": POLICY, "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
         1, "NetworkPolicy office (base/a.yaml:9)",
     ),
     "a base that its overlay completes": Case(
         {"base/a.yaml": write_policy("CIDR"), "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
-        0, "1 is an incomplete base", f". {ONE}",
+        0, "1 object is an incomplete base", f". {ONE}",
     ),
     "a remote base": Case({"far/kustomization.yaml": "resources: [https://git.example/base]", "a.yaml": VALID}, 1, "far: the lab does not fetch"),
     "the capabilities of the cluster": Case(write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared;"),
@@ -158,7 +158,7 @@ CASES = {
     "production values": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "NetworkPolicy office with app/values-prod.yaml"),
     "defaults that do not render alone": Case(OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"),
     "the values of -f": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"}, 1, NEWLY_REJECTED, f"app -f env/prod.yaml {BOTH}"),
-    "placeholders in the defaults": Case(write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}") | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"}, 0, "1 is an incomplete base"),
+    "placeholders in the defaults": Case(write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}") | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"}, 0, "1 object is an incomplete base"),
     "test values that repeat deployed ones": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "with app/values-prod.yaml"),
     "only test values": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"}, 1, "value in app/ci/a.yaml:1"),
     "values next to the chart": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "prod.yaml": "office: 192.0.2.1/24"}, 1, "with prod.yaml"),
@@ -307,4 +307,4 @@ def test_a_definition_that_is_never_served_leaves_its_resources_unjudged(check):
     approved = "io, annotations: {api-approved.kubernetes.io: unapproved}}"
     definition = write_definition("storage.k8s.io", "v9").replace("io}", approved, 1)
     code, output, _ = check({"a.yaml": join(definition, gauge("storage.k8s.io", "v9"))}, f". {ONE}")
-    assert (code, "1 has a CRD that is not served" in output) == (0, True)
+    assert (code, "1 object has a CRD that is not served" in output) == (0, True)

@@ -105,7 +105,8 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         f"From v1.34.0 to v1.35.0, 2 objects are newly rejected, of 3 objects compared. Newly rejected - {REASON} "
         "Gauge a (a.yaml:5); also: Gauge b (b.yaml:5) "
         "Not judged - Because the input lacks its CRD. Add the CRDs: kubectl get crds -o yaml > crds.yaml Gauge d (d.yaml:1) "
-        "Failed: 2 objects newly rejected; 3 of 4 objects compared; 1 lacks its CRD; no pod was judged. Correct that before the upgrade."
+        "Gaps: 1 object lacks its CRD. Correct that before the upgrade. "
+        "Failed: 2 objects newly rejected; 3 of 4 objects compared; no pod was judged."
     )
     assert (code, document["failures"]) == (1, ["2 objects newly rejected"])
     assert document["coverage"] == {"objects": 4, "compared": 3}
@@ -148,13 +149,13 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((ACCEPTED, accept(size=3, mode=1)), "no object is newly rejected or differs, of 1 compared. Defaults", 0),
         ((accept(other=1), accept(other=1, size=3)), "now kept - spec.size: 3, in Gauge a (a.yaml:5)", 0),
         ((ACCEPTED, ServerAnswer(status=409)), "of 1 compared. Passed: 1 of 1 object compared;", 0),
-        ((UNDEFINED, UNDEFINED), "Failed: no object was judged; 0 of 1 object compared; 1 lacks its CRD.", 1),
+        ((UNDEFINED, UNDEFINED), "Failed: no object was judged; 0 of 1 object compared.", 1),
         ((UNDEFINED,), "could judge no object. Not judged", 1),
         ((ACCEPTED, UNDEFINED), "Newly rejected - no matches for kind", 1),
         ((UNSERVED, ACCEPTED), "1 object is newly accepted", 0),
-        ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind Failed: 1 part", 1),
-        ((ACCEPTED, REFUSED), "1 has a CRD that is not served", 1),
-        ((ACCEPTED, FAILED), "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Failed: 1 part", 1),
+        ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind Gaps: 1 object was never validated", 1),
+        ((ACCEPTED, REFUSED), "1 object has a CRD that is not served", 1),
+        ((ACCEPTED, FAILED), "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Gaps: 1 object", 1),
         ((ACCEPTED, None), "Incomplete: no answer from v1.35.0; 1 of 1 object judged;", 5),
     ],
 )  # fmt: skip
@@ -205,9 +206,9 @@ def test_a_document_without_metadata_that_no_version_serves_configures_a_tool(ch
     code, text, _ = check(
         {"a.yaml": "apiVersion: lint/v1\nkind: Rules", "b.yaml": gauge("b")}, a=(UNSERVED,), b=(ACCEPTED,)
     )
-    assert (code, text.rpartition("Passed: ")[2]) == (
+    assert (code, text.rpartition("Gaps: ")[2]) == (
         0,
-        "1 of 2 objects judged; 1 configures a tool; no pod was judged.",
+        "1 object configures a tool. Passed: 1 of 2 objects judged; 1 part not judged; no pod was judged.",
     )
 
 

@@ -1,0 +1,26 @@
+"""Write the commands that the advice names. With other versions or gates, they could reverse the verdict."""
+
+from __future__ import annotations
+
+import shlex
+
+from lab.tools.check.verdict import CheckVerdict
+from lab.tools.check.wording import WORDS
+from lab.tools.unjudged.gaps import Gap
+
+
+def write_remedy(gap: Gap, verdict: CheckVerdict, program: str) -> str:
+    """Return what closes a gap, for the user of a program such as ``lab check``."""
+    command = fill_command(WORDS[gap].command, verdict, program)
+    return f"{WORDS[gap].remedy} {command}".rstrip()
+
+
+def fill_command(template: str, verdict: CheckVerdict, program: str, file: str = "FILE") -> str:
+    """Return a text of :mod:`lab.tools.check.wording` with the versions and gates of a verdict."""
+    cells = [*verdict.versions, *verdict.unanswered]
+    versions = dict.fromkeys(cell.version for cell in cells)
+    flags = ["--versions", verdict.typed_versions or ",".join(versions)]
+    for gate in cells[0].gates:
+        if all(gate in cell.gates for cell in cells):
+            flags += ["--gate", str(gate)]
+    return template.format(program=program, flags=shlex.join(flags), file=shlex.quote(file))
