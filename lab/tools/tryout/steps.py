@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from contextlib import ExitStack, nullcontext, redirect_stdout
 
-from lab.core.model import EXIT_UNKNOWN, Interrupted, LabError, NodeError
+from lab.core.model import EXIT_UNKNOWN, Interrupted, LabError, NodeError, UsageError
 from lab.terminal import console
 from lab.tools.check.servers import Servers
 from lab.tools.reader.file_parts import InputParts, read_parts
@@ -78,7 +78,7 @@ def _check_on_the_nodes(
     """Return the report from one remote node for each version, which judges the objects and then runs the pods."""
     source = find_pods(trial, reader, parts, {})
     plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)
-    _require_plan(plan)
+    _require_plan(plan, is_rented=trial.provider.is_rented)
     groups = list(plan.groups)
     with_pods = {cell for group in groups for cell in group.plan.cells}
     if others := tuple(cell for cell in trial.cells if cell not in with_pods):
@@ -97,10 +97,13 @@ def _check_on_the_nodes(
     return report(trial, source, checked, plan, results)
 
 
-def _require_plan(plan: PodPlan) -> None:
+def _require_plan(plan: PodPlan, *, is_rented: bool) -> None:
     """Rent nothing if the plan has a problem that the user can correct."""
     for pod in plan.unmeasured:
         if pod.code != EXIT_UNKNOWN:
             error = LabError(pod.reason)
             error.exit_code = pod.code
             raise error
+    if is_rented and plan.unmeasured and not plan.groups:
+        pod = plan.unmeasured[0]
+        raise UsageError(f"no pod can run, so nothing was rented. {pod.workload.title}: {pod.reason}")

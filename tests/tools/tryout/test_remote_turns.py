@@ -105,3 +105,9 @@ def test_a_pod_that_exceeds_the_machine_is_named_and_the_others_run(flags: str, 
 def test_an_unknown_size_is_invalid_input(capfd: pytest.CaptureFixture[str]) -> None:
     assert try_pods(f"{DROPLET} --size huge", [{}]) == EXIT_USAGE
     assert "cloud: --size huge: unknown size" in capfd.readouterr().err
+
+
+def test_no_droplet_is_rented_if_no_pod_fits_it(capfd: pytest.CaptureFixture[str]) -> None:
+    with patch.object(steps, "run_groups", side_effect=NodeError("rented")):
+        assert try_pods(SMALL_DROPLET, [{"cpu": "3"}, {"memory": "3Gi"}]) == EXIT_USAGE
+    assert "3 CPUs, but" in capfd.readouterr().err
