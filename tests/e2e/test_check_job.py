@@ -18,6 +18,8 @@ from tests.kubernetes.mirror import install_packages, serve_mirror
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not shutil.which("micromamba"), reason="micromamba is not installed")]
 
+PLATFORMS = {"condaforge/miniforge3": "manylinux_2_31"}
+"""The C library that an image has at least, as uv names it."""
 FLOW_SCHEMA = """\
 apiVersion: flowcontrol.apiserver.k8s.io/v1beta3
 kind: FlowSchema
@@ -80,3 +82,16 @@ def test_the_job_fails_for_a_removed_api_version_and_names_its_successor(project
     document = json.loads((project / "upgrade.json").read_text())
     assert "flowcontrol.apiserver.k8s.io/v1beta3" in str(document)
     assert mirror.list_sent_components() == ["kube-apiserver", "kube-apiserver", "kubectl", "kubectl"]
+
+
+@pytest.mark.parametrize("architecture", ["x86_64", "aarch64"])
+def test_every_package_has_a_wheel_for_the_images_of_the_manual(architecture: str, tmp_path: Path) -> None:
+    pages = "".join((ROOT / "docs/how-to" / name).read_text() for name in ("check-manifests.md", "scan-in-ci.md"))
+    images = set(re.findall(r"image: (\S+)", pages) + re.findall(r"(\S+) sh -c", pages))
+    assert images == PLATFORMS.keys()
+    uv = Path(install_packages(tmp_path / "tools", "uv"), "uv")
+    for platform in PLATFORMS.values():
+        target = ["--python-version", "3.12", "--python-platform", f"{architecture}-{platform}"]
+        argv = [uv, "pip", "compile", "--no-python-downloads", "--only-binary", ":all:", *target, "pyproject.toml"]
+        result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=600, check=False)
+        assert result.returncode == 0, result.stderr
