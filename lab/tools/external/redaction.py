@@ -14,10 +14,10 @@ import posixpath
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import groupby, pairwise
+from dataclasses import dataclass
+from itertools import pairwise
 
 HIDDEN = "…"
-_NOTE = " (values hidden)"
 _MAX_LENGTH = 400
 _CREDENTIALS = re.compile(r"(?<=://)\S*@")
 _PARAMETER = re.compile(r"([?&](?!ref=|version=|timeout=)[\w-]+=)[^\s&\"']+")
@@ -30,7 +30,21 @@ _TERMS = frozenset({"b64dec", "b64enc", "float64", "int32", "int64", "k8s", "noN
 _FIELD = re.compile(r"<\$?\w*\.[\w.]+>:?")
 """How an error of a Go template names a field, such as ``<.Values.s3.key>``."""
 _COMMENT = re.compile(r"(?:^|\s)#+(?:\s.*)?$", re.MULTILINE)
+_NO_DEFINITION = re.compile(r"^[ \t]*# .*|pullsecrets|secret(?:key)?ref|secretname|existingsecret", re.MULTILINE)
+"""A comment, or a field that only refers to a Secret."""
+_FIRST_MARK = 0xF0000
+"""Characters for private use, which are no part of a word."""
 _PLACE = re.compile(r"""[("'`]*(?P<path>[^"'`=]*[/.][^"'`=]*?)/?(?::\d+)*[)"'`:,;]*""")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PublicText:
+    """What an input has in places from which nothing reaches the data of a Secret."""
+
+    phrases: Collection[str] = ()
+    """They stay as they are."""
+    identifiers: Collection[str] = ()
+    """Their words count as language, so they stay unless they are values too."""
 
 
 def hide_credentials(text: str) -> str:
@@ -40,21 +54,44 @@ def hide_credentials(text: str) -> str:
 
 def mentions_secret(text: str) -> bool:
     """Return whether a text may define a Secret."""
-    return "secret" in text.lower()
+    return "secret" in _NO_DEFINITION.sub("", text.lower())
 
 
-def redact(error: str, texts: Iterable[str] | None = None, names: Collection[str] = ()) -> str:
+def redact(
+    error: str,
+    texts: Iterable[str] | None = None,
+    names: Collection[str] = (),
+    *,
+    public: PublicText | None = None,
+    command: str = "",
+) -> str:
     """Return an error of a readable length without the values of ``texts``, which is None if no Secret is involved.
 
-    A word stays if it is a path that ends with one of the ``names``.
+    A word stays if it is a path that ends with one of the ``names``. ``command`` prints the whole error.
     """
     error = hide_credentials(error)
-    if texts is not None:
-        tokens = _STRUCTURE.sub(f" {HIDDEN} ", error).split()
-        private = _Values(texts).find(tokens)
-        note = _NOTE if HIDDEN in tokens or not all(_is_place(tokens[index], names) for index in private) else ""
-        shown = [HIDDEN if index in private and not _is_place(own, names) else own for index, own in enumerate(tokens)]
-        error = " ".join(token for token, _ in groupby(shown)) + note
+    if texts is None:
+        return _shorten(error)
+    shown = _hide_values(error, texts, names, public or PublicText())
+    if shown.split() == error.split():
+        return _shorten(shown)
+    advice = f"; `{command}` shows them" if command else ""
+    return f"{_shorten(shown)} (values hidden{advice})"
+
+
+def _hide_values(error: str, texts: Iterable[str], names: Collection[str], public: PublicText) -> str:
+    quoted = [phrase for phrase in public.phrases if phrase in error]
+    marks = dict(enumerate(sorted(quoted, key=len, reverse=True), _FIRST_MARK))
+    for mark, phrase in marks.items():
+        error = re.sub(rf"(?<!\w){re.escape(phrase)}(?!\w)", chr(mark), error)
+    tokens = _STRUCTURE.sub(f" {HIDDEN} ", error).split()
+    for index in _Values(texts, public.identifiers).find(tokens):
+        if not _is_place(tokens[index], names):
+            tokens[index] = HIDDEN
+    return re.sub(f"{HIDDEN}(?: {HIDDEN})+", HIDDEN, " ".join(tokens)).translate(marks)
+
+
+def _shorten(error: str) -> str:
     if len(error) <= _MAX_LENGTH:
         return error
     # Both tools put the place first and the cause last.
@@ -85,7 +122,8 @@ class _Values:
     A value of several words is known by its pairs of words, so that a description does not hide every "is".
     """
 
-    def __init__(self, texts: Iterable[str]) -> None:
+    def __init__(self, texts: Iterable[str], identifiers: Iterable[str]) -> None:
+        self._terms = _TERMS.union(re.split(r"[\W_]+", " ".join(identifiers)))
         self._words: set[str] = set()
         self._whole: set[str] = set()
         self._pairs: set[tuple[str, str]] = set()
@@ -111,10 +149,10 @@ class _Values:
 
     def _is_private(self, word: str, token: str) -> bool:
         """Return whether a word may be a value, or the start of one that a parser quotes."""
-        if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, set(word.split(".")) - _TERMS)):
+        if word.casefold() in self._whole or not all(map(_LANGUAGE.fullmatch, set(word.split(".")) - self._terms)):
             return True
         is_quoted = re.search(rf"""(?<!\w)["'`]{re.escape(word)}""", token) is not None
-        return is_quoted and any(own.startswith(word.casefold()) for own in self._words)
+        return is_quoted and any(known.startswith(word.casefold()) for known in self._words)
 
 
 def _split_values(text: str) -> Iterator[str]:

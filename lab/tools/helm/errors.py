@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+import shlex
+from collections.abc import Iterator, Sequence
 
 from lab.core.texts import read_if_possible
+from lab.manifest.read import quote_argument
 from lab.tools.external import redaction
 from lab.tools.helm.actions import ACTION
 from lab.tools.helm.chart import Chart
@@ -14,11 +16,16 @@ from lab.tools.helm.charts import DEFAULT_FILES
 from lab.tools.helm.values_files import ValuesFile
 
 _LITERAL = re.compile(r'(\w+\s+(?:\(printf\s+)?)?("(?:[^"\\]|\\.)*"|`[^`]*`)')
-_NAMING_FUNCTIONS = ("required", "fail", "include", "template", "define")
+_VERB = re.compile(r"\S*%[-+#.\d]*[a-zA-Z]\S*")
+"""With its quotation marks or brackets, by which a value is recognized."""
+_FIELDS = re.compile(r"\.Values\.([\w.]+)")
+_PATTERN = re.compile(r'"pattern"\s*:\s*"([^"]+)"')
+_FAILING_FUNCTIONS = ("required", "fail")
+_NAMING_FUNCTIONS = (*_FAILING_FUNCTIONS, "include", "template", "define")
 """Their first argument is a message or the name of a template."""
 
 
-def explain_error(error: str, chart: Chart | None, values: Sequence[ValuesFile] = ()) -> str:
+def explain_error(error: str, chart: Chart | None, values: Sequence[ValuesFile] = (), version: str = "") -> str:
     """Return what can be shown of an error. ``chart`` is None if only helm has read it."""
     for file in values:
         error = error.replace(file.path, file.name)
@@ -33,7 +40,37 @@ def explain_error(error: str, chart: Chart | None, values: Sequence[ValuesFile] 
     if chart and not any(map(redaction.mentions_secret, [*texts, *templates])):
         return redaction.redact(error)
     literals = [ACTION.sub(_list_literals, text) for text in templates if redaction.mentions_secret(text)]
-    return redaction.redact(error, [*texts, *literals], names)
+    messages = [message for text in templates for message in _list_messages(text)]
+    phrases = [message for message in messages if " " in message]
+    for part in parts:
+        phrases += [f"'{pattern}'" for pattern in _PATTERN.findall(part.read("values.schema.json") or "")]
+    public = redaction.PublicText(
+        phrases=phrases,
+        identifiers=[*messages, *_FIELDS.findall("".join(templates))],
+    )
+    command = _format_command(chart, values, version) if chart else "helm template"
+    return redaction.redact(error, [*texts, *literals], names, public=public, command=command)
+
+
+def _format_command(chart: Chart, values: Sequence[ValuesFile], version: str) -> str:
+    """Return the command with which the user gets the whole error."""
+    folder = quote_argument(chart.location.name)
+    words = ["helm template", folder]
+    words += [f"-f {shlex.quote(redaction.hide_credentials(file.name))}" for file in values]
+    if version:
+        words.append(f"--kube-version={version}")
+    if chart.downloads or any(entry.chart.is_linked for entry in chart.dependencies):
+        words.insert(0, f"helm dependency build {folder} &&")
+    return " ".join(words)
+
+
+def _list_messages(template: str) -> Iterator[str]:
+    """Yield the fixed pieces of the messages with which a template fails, as an error on one line has them."""
+    for action in ACTION.findall(template):
+        for function, literal in _LITERAL.findall(action):
+            if function.startswith(_FAILING_FUNCTIONS):
+                message = re.sub(r"\\[nt]", " ", literal[1:-1]).replace('\\"', '"')
+                yield from (" ".join(piece.split()) for piece in _VERB.split(message))
 
 
 def _list_literals(action: re.Match[str]) -> str:

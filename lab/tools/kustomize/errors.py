@@ -10,11 +10,15 @@ from pathlib import Path
 from lab.core.texts import read_if_possible
 from lab.tools.external import redaction
 from lab.tools.external.programs import shorten_paths
-from lab.tools.kustomize.kustomizations import find_file_name
+from lab.tools.kustomize.identifiers import split_identifiers
+from lab.tools.kustomize.kustomizations import Kustomizations, find_file_name
 from lab.tools.kustomize.references import References
 
-_OBJECT_ID = re.compile(r"\b[A-Z]\w+\.v\d\w*\.[][\w.-]+/[][\w.-]+")
-"""Such as ``Deployment.v1.apps/web.[noNs]``."""
+_KIND = r"\b[A-Z]\w+\.(?:v\d\w*|\[noVer\])\.(?:\[noGrp\]|[\w.-]+)"
+_OBJECT_ID = re.compile(rf"{_KIND}/(?:[\w.-]|\[no\w+\])+|\[{_KIND}(?: {_KIND})*\]")
+"""Such as ``Deployment.v1.apps/web.[noNs]``, or a list of kinds."""
+_ID_STRUCTURE = re.compile(r'resid\.ResId\{[^}]*Kind:"(\w*)"[^}]*\}, Name:"([^"]*)"[^}]*\}')
+_POINTER = re.compile(r" &\{0x[0-9a-f]+ <nil>\}")
 _FILE_SUFFIXES = (
     ".conf",
     ".crt",
@@ -32,7 +36,7 @@ _FILE_SUFFIXES = (
 )
 
 
-def explain_error(error: str, references: References, *, has_downloads: bool) -> str:
+def explain_error(error: str, root: str, references: References, *, has_downloads: bool) -> str:
     """Return the missing file that Kustomize has stopped at, or else what can be shown of its error."""
     if references.remotes and error in references.obstacles:
         return error
@@ -41,21 +45,38 @@ def explain_error(error: str, references: References, *, has_downloads: bool) ->
             if _is_path(entry) and entry in error:
                 return _describe_missing(folder, entry)
     error = redaction.hide_passwords(error, references.remotes)
+    error = _POINTER.sub("", error)
+    error = _ID_STRUCTURE.sub(r"\1 \2", error)
     texts = {file: read_if_possible(file) for file in references.files}
     if not has_downloads and not any(map(redaction.mentions_secret, texts.values())):
         return redaction.redact(error)
     addresses = [*references.remotes, *(str(chart.settings.get("repo")) for chart in references.charts)]
-    private = [
-        text for file, text in texts.items() if file not in references.resources or redaction.mentions_secret(text)
-    ]
+    private = []
+    identifiers = []
+    for file, text in texts.items():
+        if file in references.data:
+            private.append(text)
+        elif file not in references.resources or redaction.mentions_secret(text):
+            found, rest = split_identifiers(text)
+            identifiers += found
+            private.append(rest)
     for address in addresses:
         private = [text.replace(address, "") for text in private]
     paths = [
         *references.files,
-        *(redaction.hide_credentials(own).partition("?")[0] for own in addresses),
-        *_OBJECT_ID.findall(error),
+        *references.folders,
+        *(redaction.hide_credentials(address).partition("?")[0] for address in addresses),
     ]
-    return redaction.redact(error, private, {name for path in paths for name in Path(path).parts})
+    names = {name for path in paths for name in Path(path).parts}
+    pointers = [identifier for identifier in identifiers if identifier.startswith("/") and identifier.count("/") > 1]
+    public = redaction.PublicText(phrases=[*_OBJECT_ID.findall(error), *pointers], identifiers=identifiers)
+    return redaction.redact(error, private, names, public=public, command=_format_command(root))
+
+
+def _format_command(root: str) -> str:
+    known = Kustomizations()
+    [folder] = known.list_roots(root) or [root]
+    return known.format_build(folder)
 
 
 def _is_path(entry: str) -> bool:

@@ -180,7 +180,7 @@ class _Job:
         failure = None if documents else Unjudged(Gap.EMPTY, self.folder, KUSTOMIZATION, "kubectl rendered no object")
         if error:
             gap = Gap.REMOTE_BASE if (references.remotes or references.charts) and not self.mirror else Gap.BUILD_FAILED
-            error = explain_error(error, references, has_downloads=bool(self.mirror))
+            error = explain_error(error, self.folder, references, has_downloads=bool(self.mirror))
             failure = Unjudged(fault.gap if fault else gap, self.folder, KUSTOMIZATION, error)
         return KustomizeBuild(folder=self.folder, references=references, documents=documents, failure=failure)
 

@@ -58,6 +58,7 @@ class References:
 
     def __init__(self, root: str) -> None:
         self.files: set[str] = set()
+        self.folders: set[str] = set()
         self.resources: set[str] = set()
         self.data: set[str] = set()
         self.obstacles: list[str] = []
@@ -76,6 +77,7 @@ class References:
                 self._visit(*state)
 
     def _visit(self, folder: str, lists_plugins: bool) -> None:
+        self.folders.add(folder)
         for name in NAMES:
             file = os.path.join(folder, name)
             for key, value in self._read_scalars(file, folder):
