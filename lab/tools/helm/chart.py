@@ -66,6 +66,8 @@ class Chart:
         self._dependents: tuple[str, ...] = ()
         self.downloads: list[bytes] = []
         """The archives of the dependencies that it lacks on disk."""
+        self.dropped: list[str] = []
+        """The names of the archives in ``charts`` that helm must not see."""
 
     @property
     def is_packed(self) -> bool:
@@ -76,6 +78,11 @@ class Chart:
     def name(self) -> str:
         """Its name in ``Chart.yaml``."""
         return str(self._metadata.get("name"))
+
+    @property
+    def version(self) -> str:
+        """Its version in ``Chart.yaml``."""
+        return str(self._metadata.get("version"))
 
     @property
     def is_library(self) -> bool:
@@ -159,6 +166,26 @@ class Chart:
         present = {dependency.chart.name for dependency in self.dependencies}
         remote = [str(entry.get("name")) for entry in self.declared if is_remote(entry)]
         return [] if self.is_packed else [name for name in remote if name not in present]
+
+    def list_archives(self) -> list[Chart]:
+        """Return the subcharts that are archives in its directory, and that ``helm dependency build`` would write."""
+        if self.is_packed:
+            return []
+        names = {str(entry.get("name")) for entry in self.declared if entry.get("repository")}
+        packed = dict.fromkeys(entry.chart for entry in self.dependencies if entry.chart.is_packed)
+        return [chart for chart in packed if chart.name in names and chart.location.file.endswith(".tgz")]
+
+    def open_sources(self, name: str) -> list[Chart]:
+        """Return the directories of the ``file://`` dependencies with a name."""
+        return list(self._open_linked([entry for entry in self.declared if entry.get("name") == name]))
+
+    def drop_archives(self, name: str) -> None:
+        """Leave out the archives of a dependency. It then comes from its directory, or else is missing."""
+        archives = [chart for chart in self.list_archives() if chart.name == name]
+        self.dropped += [os.path.basename(chart.location.file) for chart in archives]
+        self.dependencies[:] = [entry for entry in self.dependencies if entry.chart not in archives]
+        for source in self.open_sources(name):
+            self.dependencies.extend(self._list_aliases(source))
 
     def add_downloads(self, archives: Iterable[bytes]) -> None:
         """Take the missing dependencies from some archives. Their objects are attributed to ``Chart.yaml``."""

@@ -25,7 +25,7 @@ def complete(chart: Chart, emptied: Collection[Location] = ()) -> Iterator[str |
 
     Raise ToolFailure for a fault of the machine. After any other failure, helm names the dependency that is missing.
     """
-    if not emptied and not any(part.is_linked or part.downloads for part, _ in chart.walk()):
+    if not emptied and not any(part.is_linked or part.downloads or part.dropped for part, _ in chart.walk()):
         yield None
         return
     with scratch_directory("lab-chart-") as folder:
@@ -54,6 +54,8 @@ def _copy(chart: Chart, target: str, emptied: Collection[Location]) -> None:
         if chart.location.join(name) in emptied:
             Path(target, name).unlink()
             Path(target, name).touch()
+    for name in chart.dropped:
+        Path(target, "charts", name).unlink()
     for number, archive in enumerate(chart.downloads):
         write_atomically(Path(target, "charts", f"downloaded-{number}.tgz"), archive)
     subcharts = dict.fromkeys(entry.chart for entry in chart.dependencies if not entry.chart.is_packed)

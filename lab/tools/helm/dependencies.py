@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -18,13 +17,12 @@ from lab.core.texts import read_if_possible
 from lab.manifest.workloads import Object, list_mappings
 from lab.tools.external import programs, redaction
 from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
+from lab.tools.helm.archives import EXACT_VERSION, LOCKS, drop_outdated
 from lab.tools.helm.chart import Chart, is_remote, parse_mapping
 from lab.tools.helm.charts import CHART_FILE
 
 CACHE_FOLDER = "charts"
-_LOCKS = ("Chart.lock", "requirements.lock")
-_METADATA = (CHART_FILE, "requirements.yaml", *_LOCKS)
-_EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+(?:[-+][\w.+-]+)?")
+_METADATA = (CHART_FILE, "requirements.yaml", *LOCKS)
 
 
 class ChartDownloader:
@@ -33,19 +31,22 @@ class ChartDownloader:
     def __init__(self, cache: Path) -> None:
         self._cache = cache / CACHE_FOLDER
         self._fetched: dict[str, list[bytes]] = {}
+        self._indexes: dict[str, bytes] = {}
+        """The index of each repository that has answered, by the name of the repository."""
         self._timeouts: dict[frozenset[str], ToolResult] = {}
         """By the repositories of which one has not answered. They are not asked again."""
 
     def complete(self, chart: Chart) -> None:
-        """Give a chart and its local subcharts the dependencies that they lack."""
-        for part, _ in list(chart.walk()):
+        """Give a chart and its local subcharts the dependencies that they lack, or have in an outdated archive."""
+        for part, _ in chart.walk():
+            drop_outdated(part)
             if part.list_missing():
                 folder = os.path.abspath(part.location.file)
                 part.add_downloads(self._fetch(folder, _read_metadata(part), part.declared))
 
     def fetch_chart(self, name: str, repository: str, version: str) -> bytes:
         """Return the archive of one chart."""
-        declared = [{"name": name, "repository": repository, "version": version or "*"}]
+        declared = [{"name": name, "repository": repository.rstrip("/"), "version": version or "*"}]
         parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": declared}
         return b"".join(self._fetch("/parent", {CHART_FILE: json.dumps(parent)}, declared))
 
@@ -53,8 +54,8 @@ class ChartDownloader:
         """Return the archives for a chart in ``folder``. ``files`` has its metadata, by the paths from there."""
         remote = list(filter(is_remote, declared))
         addresses = frozenset(str(entry["repository"]) for entry in remote)
-        locks = [files[name] for name in _LOCKS if name in files]
-        is_pinned = locks or all(_EXACT_VERSION.fullmatch(str(entry.get("version"))) for entry in remote)
+        locks = [files[name] for name in LOCKS if name in files]
+        is_pinned = locks or all(EXACT_VERSION.fullmatch(str(entry.get("version"))) for entry in remote)
         try:
             repositories = self._select_repositories(addresses)
             key = sha256_text(repr([declared, locks, [entry.get("url") for entry in repositories]]))
@@ -76,11 +77,7 @@ class ChartDownloader:
             root = f"{scratch}/mirror"
             for name, text in files.items():
                 write_atomically(Path(root + os.path.normpath(os.path.join(folder, name))), text)
-            settings = Path(scratch, "repositories.yaml")
-            settings.write_text(json.dumps({"repositories": repositories}), encoding="utf-8")
-            flags = [f"--repository-config={settings}", f"--repository-cache={scratch}/indexes"]
-            command = ["helm", "dependency", "build", root + folder, *flags]
-            [result] = programs.run_all([command], access=Access.DOWNLOADS)
+            result = self._run_helm(root + folder, repositories, Path(scratch))
             if result.fault is Fault.TIMEOUT:
                 self._timeouts[addresses] = result
             if result.error:
@@ -90,16 +87,37 @@ class ChartDownloader:
                 raise _explain(result._replace(error=error.replace(root, "")), addresses)
             return _read_archives(Path(root + folder, "charts"))
 
+    def _run_helm(self, chart: str, repositories: Sequence[Object], scratch: Path) -> ToolResult:
+        """Build the dependencies of a chart, and fetch only the indexes that no earlier chart has needed."""
+        settings = scratch / "repositories.yaml"
+        settings.write_text(json.dumps({"repositories": repositories}), encoding="utf-8")
+        flags = [f"--repository-config={settings}", f"--repository-cache={scratch}/indexes"]
+        names = [str(entry.get("name")) for entry in repositories]
+        indexes = {name: scratch / "indexes" / f"{name}-index.yaml" for name in names}
+        unknown = [name for name in names if name not in self._indexes]
+        for name in indexes.keys() - unknown:
+            write_atomically(indexes[name], self._indexes[name])
+        if unknown and unknown != names:
+            [result] = programs.run_all([["helm", "repo", "update", *flags, "--", *unknown]], access=Access.DOWNLOADS)
+            if result.error:
+                return result
+        if all(path.exists() for path in indexes.values()):
+            flags.append("--skip-refresh")
+        [result] = programs.run_all([["helm", "dependency", "build", chart, *flags]], access=Access.DOWNLOADS)
+        if not result.fault:
+            self._indexes |= {name: indexes[name].read_bytes() for name in unknown if indexes[name].exists()}
+        return result
+
     def _select_repositories(self, addresses: frozenset[str]) -> list[Object]:
         """Return the user's entry for each address, which has the credentials, or else a new one.
 
         With a lock file, helm uses only repositories that were added. It would contact all others too.
         """
         selected = {}
-        for number, address in enumerate(sorted(addresses)):
-            known = [entry for entry in self._user_repositories if address.rstrip("/") in _list_names(entry)]
+        for address in sorted({address.rstrip("/") for address in addresses}):
+            known = [entry for entry in self._user_repositories if address in _list_names(entry)]
             if known or address.startswith(("http://", "https://")):
-                entry = known[0] if known else {"name": f"lab-{number}", "url": address}
+                entry = known[0] if known else {"name": f"lab-{sha256_text(address)[-12:]}", "url": address}
                 selected[entry.get("name")] = entry
         return list(selected.values())
 

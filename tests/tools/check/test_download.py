@@ -348,3 +348,84 @@ def test_no_plugin_of_kustomize_runs(check, git):
 
     assert_one_unjudged_part(check("--download"), "plugin")
     assert not trace.exists()
+
+
+def write_archive(version):
+    write_files({f"app/charts/db-{version}.tgz": remotes.pack_chart(version)})
+
+
+def test_a_changed_lock_is_not_answered_from_the_cache(check, charts):
+    write_umbrella(charts.url, "^1.0.0")
+    for version in remotes.VERSIONS:
+        charts.versions = (version,)
+        write_lock()
+        assert_judged(check("--download"), f"db-{version}")
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(("version", "has_lock"), [("1.1.0", False), ("~1.1", False), ("^1.0.0", True)])
+def test_an_outdated_archive_is_replaced(check, charts, version, has_lock):
+    write_umbrella(charts.url, version)
+    if has_lock:
+        write_lock()
+    write_archive("1.0.0")
+    assert_judged(check("--download"), "db-1.1.0")
+
+
+@pytest.mark.exhaustive
+def test_an_outdated_archive_is_not_judged_if_the_download_fails(check, charts):
+    write_umbrella(charts.url, "1.1.0")
+    write_archive("1.0.0")
+    remotes.stop(charts)
+
+    report = check("--download")
+
+    assert_one_unjudged_part(report, "connect")
+    assert not report.names
+
+
+def test_an_archive_that_helm_accepts_needs_no_server(check, charts):
+    write_umbrella(charts.url, "^1.0.0")
+    write_archive("1.0.0")
+    assert_judged(check("--download"), "db-1.0.0")
+    assert charts.connections == 0
+
+
+def test_a_local_dependency_wins_over_its_archive(check):
+    write_umbrella("file://../db")
+    write_archive("1.0.0")
+    files = {
+        "app/values.yaml": "db: {name: edited}",
+        "db/Chart.yaml": json.dumps(remotes.describe_chart("1.0.0")),
+        "db/values.yaml": "name: alone",
+        "db/templates/settings.yaml": write_object("ConfigMap", '"{{ .Values.name }}"'),
+    }
+    write_files(files)
+    assert_judged(check("--download"), "edited", "alone")
+
+
+def test_each_index_is_fetched_once(check, charts, monkeypatch):
+    paths = []
+    monkeypatch.setattr(remotes.ChartHandler, "log_request", lambda self, *arguments: paths.append(self.path))
+    write_umbrella(charts.url)
+    with remotes.serve_charts() as other:
+        first = {"name": "db", "version": "^1.0.0", "repository": charts.url}
+        second = {"name": "db", "alias": "old", "version": "1.0.0", "repository": other.url}
+        write_files(write_chart("both", rest=f"dependencies: {json.dumps([first, second])}"))
+        write_files(write_chart("last", rest=f"dependencies: {json.dumps([first])}"))
+        assert_judged(check("--download"), "db-1.0.0", "db-1.1.0")
+    assert paths.count("/index.yaml") == 2
+
+
+@pytest.mark.exhaustive
+def test_a_repository_with_and_without_a_trailing_slash(check, charts):
+    other = {"name": "db", "alias": "next", "version": "1.1.0", "repository": f"{charts.url}/"}
+    write_umbrella(charts.url, others=[other])
+    assert_judged(check("--download"), "db-1.0.0", "db-1.1.0")
+
+
+@pytest.mark.exhaustive
+def test_a_registry_of_helm_charts_with_a_trailing_slash(check, tmp_path):
+    with remotes.serve_registry(tmp_path / "registry") as url:
+        write_helm_charts(f"{url}/")
+        assert_judged(check("--download"), "db-1.0.0")
