@@ -149,6 +149,16 @@ def list_remarks(verdict: CheckVerdict, exclusions: Exclusions) -> Iterator[str]
         yield f"Rendered only for {', '.join(cell.label for cell in cells)}: {_cite(members)}."
     if console.is_verbose() and (members := [result for result in judged if result.is_rendered_differently]):
         yield f"Rendered differently, so only their rejections, warnings and classes are compared: {_cite(members)}."
+    if archives := verdict.outdated_archives:
+        yield (
+            f"Rendered with {count(len(archives), 'outdated archive')} ({_name_some(archives)}); "
+            "add --download to judge what a deployment would get."
+        )
+    if overlays := verdict.overlays_with_charts:
+        yield (
+            f"The helmCharts in {count(len(overlays), 'kustomization')} ({_name_some(overlays)}) were rendered once, "
+            "for their kubeVersion or helm's default version, and not for each checked version."
+        )
     if verdict.has_charts:
         yield ABOUT_TEMPLATES
     if exclusions.paths:
@@ -156,5 +166,8 @@ def list_remarks(verdict: CheckVerdict, exclusions: Exclusions) -> Iterator[str]
 
 
 def _cite(members: Sequence[PartResult]) -> str:
-    names = [build_subject(result.part).cite() for result in members]
+    return _name_some([build_subject(result.part).cite() for result in members])
+
+
+def _name_some(names: Sequence[str]) -> str:
     return join_names(names, len(names) if console.is_verbose() else MAX_NAMED)

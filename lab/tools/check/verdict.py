@@ -13,6 +13,7 @@ from lab.report.changes.effects import Effect
 from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
 from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
+from lab.tools.check.sources import list_outdated_archives, list_overlays_with_charts
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
@@ -41,6 +42,8 @@ class CheckVerdict:
     comparisons: Sequence[Comparison]
     unjudged: Sequence[Unjudged] = ()
     has_charts: bool = False
+    outdated_archives: Sequence[str] = ()
+    overlays_with_charts: Sequence[str] = ()
     allows_unjudged: bool = False
     is_strict: bool = False
     """Whether every gap that may hide an object fails. `lab try --strict` does not set it."""
@@ -56,12 +59,15 @@ class CheckVerdict:
         ordered = {cell: exchanges[cell] for cell in versions}
         results = list_results(ordered)
         renderings = [rendering for exchange in exchanges.values() for rendering in exchange.questions.renderings]
+        asked = [exchange.questions for exchange in exchanges.values()]
         return cls(
             versions=versions,
             unanswered=[cell for cell in cells if cell not in exchanges],
             results=results,
             comparisons=compare_versions(results, versions),
             unjudged=list_unjudged(results, ordered),
+            outdated_archives=list_outdated_archives(asked),
+            overlays_with_charts=list_overlays_with_charts(asked),
             has_charts=any(not rendering.error for rendering in renderings),
             allows_unjudged=allows_unjudged,
         )

@@ -369,7 +369,14 @@ def test_an_outdated_archive_is_replaced(check, charts, version, has_lock):
     if has_lock:
         write_lock()
     write_archive("1.0.0")
-    assert_judged(check("--download"), "db-1.1.0")
+
+    report = check()
+    assert_judged(report, "db-1.0.0")
+    assert "1 outdated archive (app/charts/db-1.0.0.tgz)" in report.text
+
+    report = check("--download")
+    assert_judged(report, "db-1.1.0")
+    assert "outdated" not in report.text
 
 
 @pytest.mark.exhaustive
@@ -388,6 +395,7 @@ def test_an_archive_that_helm_accepts_needs_no_server(check, charts):
     write_umbrella(charts.url, "^1.0.0")
     write_archive("1.0.0")
     assert_judged(check("--download"), "db-1.0.0")
+    assert "outdated" not in check().text
     assert charts.connections == 0
 
 
@@ -402,6 +410,10 @@ def test_a_local_dependency_wins_over_its_archive(check):
     }
     write_files(files)
     assert_judged(check("--download"), "edited", "alone")
+    assert "1 outdated archive" in check().text
+
+    run_helm("dependency", "update", "app")
+    assert "outdated" not in check().text
 
 
 def test_each_index_is_fetched_once(check, charts, monkeypatch):
@@ -429,3 +441,8 @@ def test_a_registry_of_helm_charts_with_a_trailing_slash(check, tmp_path):
     with remotes.serve_registry(tmp_path / "registry") as url:
         write_helm_charts(f"{url}/")
         assert_judged(check("--download"), "db-1.0.0")
+
+
+def test_a_remark_says_that_helm_charts_have_not_seen_the_versions(check, charts):
+    write_helm_charts(charts.url)
+    assert "The helmCharts in 1 kustomization (app) were rendered once" in check("--download").text

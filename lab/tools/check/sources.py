@@ -1,0 +1,22 @@
+"""Find what was rendered differently from a deployment, although it has a verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.tools.check.planning import Questions
+from lab.tools.helm.archives import list_outdated_files
+from lab.tools.kustomize.references import References
+
+
+def list_outdated_archives(asked: Sequence[Questions]) -> list[str]:
+    """Return the archives that ``--download`` would have replaced."""
+    offline = [questions.source for questions in asked if not questions.source.selection.downloader]
+    return list_outdated_files(entry.chart for source in offline for entry in source.charts)
+
+
+def list_overlays_with_charts(asked: Sequence[Questions]) -> list[str]:
+    """Return the built kustomizations that have ``helmCharts``. Only ``--download`` builds those."""
+    online = [questions for questions in asked if questions.source.selection.downloader]
+    overlays = {part.unit.overlay for questions in online for part in questions.parts}
+    return sorted(folder for folder in overlays if folder and References(folder).charts)
