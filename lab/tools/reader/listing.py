@@ -70,9 +70,12 @@ class Listing:
         return identify_file(file) in self.files
 
     def contains(self, file: str) -> bool:
-        """Return whether a file is in the input, even if it is excluded or hidden. The path must have no link."""
-        folders = (os.path.join(os.path.realpath(path), "") for path in self.paths)
-        return self.has(file) or any(map(file.startswith, folders))
+        """Return whether the real path of a file is an argument or lies below one, even if it is excluded or hidden.
+
+        A symbolic link in a directory does not make its target a part of the input.
+        """
+        arguments = (os.path.join(os.path.realpath(path), "") for path in self.paths if path != "-")
+        return os.path.join(os.path.realpath(file), "").startswith(tuple(arguments))
 
     def _add_unentered(self, folder: str) -> None:
         if not is_tool_directory(folder) and not self.exclusions.exclude(folder, is_directory=True):
