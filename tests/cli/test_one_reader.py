@@ -12,7 +12,7 @@ from lab.core.model import NodeError
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.servers import Servers
 from lab.tools.helm.chart import Chart
-from lab.tools.reader.charts import list_values_files
+from lab.tools.reader.values import list_values_files
 from lab.tools.tryout import run
 from tests.cli.test_render import needs_helm, needs_kubectl
 from tests.helpers.captures import ROOT

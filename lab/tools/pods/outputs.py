@@ -9,16 +9,16 @@ from functools import cached_property
 from itertools import chain
 from pathlib import Path
 
-from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
-from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm import charts
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart_output import ChartOutput
 from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.pods import repetitions
-from lab.tools.reader.charts import list_values_files
+from lab.tools.reader.chart_files import is_plain_workload, is_replaced_by_chart, list_unpacked_charts
+from lab.tools.reader.listing import ListedFile
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
+from lab.tools.reader.values import list_values_files
 from lab.tools.reader.walk import InputReader, InputText
 from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
@@ -61,7 +61,7 @@ class RenderedInput:
         self._bases = [unit for unit in built if not (unit.outputs or unit.root in roots)]
         self.units = [
             *_list_charts(reader, releases, served),
-            *(own for own in built if own.outputs or own.root in roots),
+            *(unit for unit in built if unit.outputs or unit.root in roots),
         ]
         self._by_folder = {(unit.is_chart, os.path.realpath(unit.root)): unit for unit in self.units}
         self._by_output: dict[str, RenderedUnit] = {}
@@ -113,9 +113,11 @@ class RenderedInput:
     @cached_property
     def other_values(self) -> dict[str, str]:
         """The chart of each values file that was not rendered."""
-        return {
-            file: root for root, own in self.charts.items() for file in list_values_files(root, own.templates.chart)
-        }
+        folders: dict[str, str] = {}
+        for root, output in self.charts.items():
+            for folder, chart in list_unpacked_charts(root, output.templates.chart).items():
+                folders |= dict.fromkeys(list_values_files(folder, chart), folder)
+        return folders
 
     def list_builds(self, file: str) -> list[RenderedUnit]:
         """Return the kustomizations that were built from a file."""
@@ -135,32 +137,26 @@ class RenderedInput:
     def is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         """Return whether rendered output stands for a file or directory of the input.
 
-        A plain manifest is still evaluated as it is written if the command line names it, or if it lies in a chart but
-        outside of ``templates``, as ``files/job.yaml`` does.
+        :func:`is_replaced_by_chart` decides for the files of a chart. The resource of a kustomization is still
+        evaluated as it is written if the command line names it.
         """
         key = identify_file(path)
         if key in self._output_files:
             return True
         if key in self._replaced:
-            return not (is_named and _is_plain_workload(path) and not self._kustomizations.find_owner(path))
-        chart = self.find_chart_unit(path)
-        if chart is None:
-            return False
-        is_data = "templates" not in Path(os.path.relpath(path, chart.root)).parts
-        return not ((is_named or is_data) and _is_plain_workload(path))
-
-
-def _is_plain_workload(file: str) -> bool:
-    """Return whether a file is a manifest with pods that can be applied as it is."""
-    text = read_if_possible(file) if file.lower().endswith(MANIFEST_SUFFIXES) else ""
-    return "apiVersion" in text and "{{" not in text and has_sign_of_pods(text)
+            return not (is_named and is_plain_workload(path) and not self._kustomizations.find_owner(path))
+        listed = ListedFile(path, is_named)
+        units = (self._by_chart_path.get(str(parent)) for parent in Path(os.path.abspath(path)).parents)
+        return any(is_replaced_by_chart(listed, unit.root, self._known_charts) for unit in units if unit)
 
 
 def _list_kustomizations(reader: InputReader) -> Iterator[RenderedUnit]:
     """Yield each kustomization. An object that nested ones repeat stays only in the output of the outermost."""
     known = reader.kustomizations
     counted = [
-        own for own in reader.builds if own.documents and (own.folder in known.roots or known.is_overlay(own.folder))
+        build
+        for build in reader.builds
+        if build.documents and (build.folder in known.roots or known.is_overlay(build.folder))
     ]
     objects = {}
     for build in counted:
@@ -170,32 +166,33 @@ def _list_kustomizations(reader: InputReader) -> Iterator[RenderedUnit]:
         unit = RenderedUnit(build.folder, is_chart=False, failure=build.failure)
         unit.sources = set(map(identify_file, build.references.files))
         unit.workload_files = reader.list_workload_files(build)
-        if (own := objects.get(build.folder)) is not None:
-            unit.namespaces = {obj.namespace for obj in own}
+        if (built := objects.get(build.folder)) is not None:
+            unit.namespaces = {obj.namespace for obj in built}
             for outer in counted:
                 if outer.includes(build):
-                    own = repetitions.drop_repeated(own, objects[outer.folder])
-            text = RenderedText("---\n".join(obj.text for obj in own))
-            unit.outputs = {build.file: [InputText(text, build.file)] if own else []}
+                    built = repetitions.drop_repeated(built, objects[outer.folder])
+            text = RenderedText("---\n".join(obj.text for obj in built))
+            unit.outputs = {build.file: [InputText(text, build.file)] if built else []}
         yield unit
 
 
 def _list_charts(reader: InputReader, releases: Mapping[int, str], served: Served) -> Iterator[RenderedUnit]:
     """Yield each chart. It is rendered for those of the releases for which no server has had it rendered."""
-    groups = {own.folder: helm.group_minors(own.chart, tuple(releases)) for own in reader.charts.inputs}
+    deployed = [entry for entry in reader.charts.inputs if not entry.is_subchart]
+    groups = {entry.folder: helm.group_minors(entry.chart, tuple(releases)) for entry in deployed}
     jobs = {}
-    for chart in reader.charts.inputs:
+    for chart in deployed:
         for *_, minor in groups[chart.folder]:
             if (chart.folder, minor) not in served:
                 jobs[chart.folder, minor] = RenderingJob(chart, chart.variants[0], releases[minor])
     renderings = {**served, **dict(zip(jobs, render_all(list(jobs.values()), reader.selection), strict=True))}
-    for folder, own in groups.items():
-        yield _merge_chart(folder, {group: renderings[folder, group[-1]] for group in own}, reader)
+    for folder, minor_groups in groups.items():
+        yield _merge_chart(folder, {group: renderings[folder, group[-1]] for group in minor_groups}, reader)
 
 
 def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], reader: InputReader) -> RenderedUnit:
-    errors = {minors: own.error for minors, own in by_minors.items() if own.error}
-    outputs = {minors: own.output for minors, own in by_minors.items() if not own.error}
+    errors = {minors: rendering.error for minors, rendering in by_minors.items() if rendering.error}
+    outputs = {minors: rendering.output for minors, rendering in by_minors.items() if not rendering.error}
     unit = RenderedUnit(folder, is_chart=True)
     if merged := list(helm.merge_versions(outputs, is_partial=bool(errors))):
         templates = reader.known_charts.open(folder)

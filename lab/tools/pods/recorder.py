@@ -57,10 +57,15 @@ class Recorder:
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or self._charts.is_part(file, chart) or self._charts.open(chart).chart.is_library:
+        if is_unrendered or self._is_chart_part(file, chart) or self._charts.open(chart).chart.is_library:
             self.add_chart(chart)
         else:
             self._account.add(Unjudged(gap, file, command=command))
+
+    def _is_chart_part(self, file: str, chart: str) -> bool:
+        from lab.tools.reader.chart_files import find_innermost_chart
+
+        return self._charts.is_part(file, find_innermost_chart(file, chart))
 
     def _format_file_command(self, file: str, gap: Gap) -> str:
         if gap is Gap.NOT_ENTERED:

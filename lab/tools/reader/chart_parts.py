@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -18,12 +19,17 @@ from lab.tools.reader.rendering import ChartRendering
 from lab.tools.reader.walk import InputSelection, add_keys
 from lab.tools.unjudged.gaps import Unjudged
 
+_CRD = re.compile(r"(?:charts/[^/]+/)*crds/")
+
 
 def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -> list[ChartRendering]:
     """Return the renderings of one chart with their parts. The defaults come first.
 
     An object names the first one with the same content as its original. An object of the defaults is only a base if
     deployed values render it differently, because the defaults can be placeholders.
+
+    If ``values-dev.yaml`` and ``values-prod.yaml`` give the same Service, both are judged. The output shows the first,
+    which has the second file in ``repeated_with``.
     """
     first: dict[tuple[str, bytes], ObjectPart] = {}
     changed = set()
@@ -43,7 +49,18 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
     for index, part in enumerate(lists[0]):
         if isinstance(part, ObjectPart) and (part.item.file, part.group_kind) in changed and part.key not in repeated:
             lists[0][index] = replace(part, role=Role.BASE)
+    _add_repetitions(lists)
     return [replace(rendering, parts=parts) for rendering, parts in zip(renderings, lists, strict=True)]
+
+
+def _add_repetitions(lists: Sequence[list[Part]]) -> None:
+    """Give each original the values files of its copies."""
+    objects = [part for parts in lists for part in parts if isinstance(part, ObjectPart)]
+    files = group_pairs((part.original, part.unit.values) for part in objects if part.original)
+    for parts in lists:
+        for index, part in enumerate(parts):
+            if isinstance(part, ObjectPart) and part.key in files:
+                parts[index] = replace(part, repeated_with=tuple(files[part.key]))
 
 
 def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterator[Part]:
@@ -55,11 +72,11 @@ def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterato
         is_chart=True,
         workload_sources=frozenset([os.path.realpath(chart.folder)]),
         settings=(*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name),
-        values="" if selection.values else variant.name,
+        values="" if variant.files == tuple(selection.values) else variant.name,
     )
     for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
         location = _locate(chart, template)
-        is_read_as_written = template.startswith("crds/") and selection.listing.has(location.file)
+        is_read_as_written = _CRD.match(template) and not location.member and selection.listing.has(location.file)
         if not (is_read_as_written or is_excluded(location, selection.listing.exclusions)):
             documents = [document for text in texts for document in read_rendered(text, location.name)]
             keyed = add_keys(documents, f"{unit.name}: {template}")

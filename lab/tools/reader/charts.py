@@ -2,36 +2,27 @@
 
 from __future__ import annotations
 
-import functools
 import os
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import UsageError
 from lab.core.texts import format_file_name, read_if_possible
-from lab.manifest.read import MANIFEST_SUFFIXES, identify_file
+from lab.manifest.read import identify_file
 from lab.tools.external.programs import ToolFailure, ToolResult
-from lab.tools.fragments import is_chart_test
-from lab.tools.helm.chart import Chart, parse_mapping
-from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
+from lab.tools.helm.chart import Chart
+from lab.tools.helm.charts import CHART_FILE, name_in_chart
 from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
-from lab.tools.reader.listing import ListedFile, Listing, is_tool_directory
-from lab.tools.reader.objects import has_object
+from lab.tools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
+from lab.tools.reader.listing import ListedFile, Listing
+from lab.tools.reader.objects import has_top_level_object
 from lab.tools.reader.parts import Role
-from lab.tools.reader.walk import InputSelection
+from lab.tools.reader.values import find_values_gap, has_key_of, has_values_name, list_values_files, resembles_values
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
-VAULT = "$ANSIBLE_VAULT;"
-_RENDERED_FOLDERS = ("templates/", "charts/")
-_NO_VALUES_FOLDERS = (*_RENDERED_FOLDERS, "crds/")
-_TOP_KEY = re.compile(r"^([\w-]+):", re.MULTILINE)
-"""The keys of a file that does not parse."""
-_HIDDEN = re.compile(r"(?:^|/)\.[^./]")
-_MOST_KEYS = 0.5
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
 
@@ -58,6 +49,8 @@ class ChartInput:
     variants: Sequence[Variant]
     failure: ToolResult | None = None
     """That of the download of its dependencies."""
+    is_subchart: bool = False
+    """Whether it lies in ``charts`` of another chart of the input, whose rendering has the pods that are deployed."""
 
 
 @dataclass
@@ -67,6 +60,15 @@ class FoundCharts:
     inputs: list[ChartInput] = field(default_factory=list)
     gaps: list[Unjudged] = field(default_factory=list)
     files: set[object] = field(default_factory=set)
+    data: set[object] = field(default_factory=set)
+    """The plain manifests that a template may read, and that are also read as they are written."""
+
+    def add_gap(self, path: str, gap: Gap) -> None:
+        """Name a values file that is not rendered. One beside several charts is named once."""
+        part = Unjudged(gap, format_file_name(path), "values file")
+        self.files.add(identify_file(path))
+        if part not in self.gaps:
+            self.gaps.append(part)
 
     def covers(self, path: str) -> bool:
         """Return whether the rendering of a chart stands for a file."""
@@ -74,53 +76,131 @@ class FoundCharts:
 
     def may_be_values(self, path: str) -> bool:
         """Return whether a file looks like the values of one of the charts."""
-        return any(_rate_values(path, entry.chart) > _MOST_KEYS for entry in self.inputs)
+        return any(resembles_values(path, entry.chart) for entry in self.inputs)
 
 
-def find_charts(selection: InputSelection, known: Charts) -> FoundCharts:
-    """Return the charts of which the input has a part. With ``values``, each is rendered with those alone."""
-    found = FoundCharts()
-    opened = {folder: known.open(folder).chart for folder in _list_folders(selection, known, found)}
-    _require_values(selection.values, has_chart=bool(opened))
-    subcharts = [part for chart in opened.values() for part, path in chart.walk() if path]
-    included = {os.path.realpath(part.location.file) for part in subcharts}
-    for folder, chart in opened.items():
-        role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
-        variants = [Variant(files=tuple(selection.values), role=role)]
-        if selection.is_exhaustive and not selection.values:
-            variants += _list_variants(folder, chart, selection.listing, found)
-        found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
-        failure = download_dependencies(chart, selection.downloader)
-        found.inputs.append(ChartInput(folder=folder, chart=chart, variants=variants, failure=failure))
-    return found
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChartFinder:
+    """Finds the charts of which a listing has a part.
 
+    If it ``is_exhaustive``, a chart is rendered with its defaults and with each file that :mod:`.values` finds for it.
+    A subchart is also rendered alone, as the base of a kustomization is built alone.
 
-def _list_folders(selection: InputSelection, known: Charts, found: FoundCharts) -> list[str]:
-    """Return the charts to render, and add their files to ``found``.
-
-    If the input is only a subchart, an exhaustive reading also renders its parent, whose values it gets.
+    The ``values`` of ``-f`` replace all those renderings, and the other values files are named as unused. But if they
+    have keys of the chart ``agent`` and none of ``shop``, then ``shop`` is still rendered with its values files.
     """
-    listing = selection.listing
-    paths = [os.path.normpath(path) for path, _ in listing.files.values() if os.path.basename(path) == CHART_FILE]
-    whole = [Path(path).parent for path in paths]
-    folders = {
-        os.path.realpath(own): str(own)
-        for own in whole
-        if own.parent.name != "charts" or own.parent.parent not in whole
-    }
-    prefixes = tuple(os.path.abspath(folder) + os.sep for folder in whole)
-    for key, listed in listing.files.items():
-        folder = known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
-        if folder is None:
-            continue
-        if _is_rendered(listed, folder, known, is_exhaustive=selection.is_exhaustive):
-            found.files.add(key)
-        elif not known.is_part(listed.path, folder):
-            continue
-        if selection.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
-            folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
-    applications = [folder for folder in folders.values() if not known.open(folder).chart.is_library]
-    return [folder for folder in applications if not listing.exclusions.exclude(os.path.join(folder, CHART_FILE))]
+
+    listing: Listing
+    known: Charts
+    values: Sequence[ValuesFile]
+    downloader: ChartDownloader | None
+    is_exhaustive: bool
+
+    def find(self) -> FoundCharts:
+        """Return the charts with their values, and the files that belong to them."""
+        found = FoundCharts()
+        whole = [Path(os.path.normpath(path)).parent for path in self._list_chart_files()]
+        nested = [str(folder) for folder in whole if folder.parent.name == "charts" and folder.parent.parent in whole]
+        outermost = [str(folder) for folder in whole if str(folder) not in nested]
+        charts = self._open(self._list_folders(outermost, found))
+        _require_values(self.values, has_chart=bool(charts))
+        subcharts = self._open(nested) if self.is_exhaustive else {}
+        included = {os.path.realpath(folder) for folder in subcharts}
+        for chart in charts.values():
+            included.update(os.path.realpath(part.location.file) for part, path in chart.walk() if path)
+        overridden = self._list_overridden(charts)
+        for folder, chart in (charts | subcharts).items():
+            is_subchart = folder not in charts
+            role = Role.BASE if os.path.realpath(folder) in included else Role.DEPLOYED
+            variants = [Variant(files=() if is_subchart else tuple(self.values), role=role)]
+            deployed_with = self.known.find(folder) if is_subchart else folder
+            if deployed_with in overridden:
+                self._add_unused_values(folder, chart, found)
+                if is_subchart:
+                    continue
+            elif self.is_exhaustive:
+                variants += self._list_variants(folder, chart, found)
+            found.files.update(identify_file(file.path) for variant in variants for file in variant.files)
+            failure = download_dependencies(chart, self.downloader)
+            entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
+            found.inputs.append(entry)
+        return found
+
+    def _list_chart_files(self) -> list[str]:
+        return [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
+
+    def _open(self, folders: Sequence[str]) -> dict[str, Chart]:
+        """Return the charts in some directories, without libraries and excluded ones."""
+        charts = {}
+        for folder in folders:
+            chart = self.known.open(folder).chart
+            if not (chart.is_library or self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))):
+                charts[folder] = chart
+        return charts
+
+    def _list_folders(self, outermost: Sequence[str], found: FoundCharts) -> list[str]:
+        """Return the ``outermost`` charts and those of which the input has only a part. Add their files to ``found``.
+
+        If the input is only a subchart, an exhaustive reading also renders its parent, whose values it gets.
+        """
+        folders = {os.path.realpath(folder): folder for folder in outermost}
+        prefixes = tuple(os.path.abspath(folder) + os.sep for folder in outermost)
+        for key, listed in self.listing.files.items():
+            folder = self.known.find(os.path.dirname(listed.path)) if listed.path != "-" else None
+            if folder is None:
+                continue
+            if is_replaced_by_chart(listed, folder, self.known):
+                found.files.add(key)
+            elif self._is_data(listed, folder):
+                found.data.add(key)
+            elif not (self.known.is_part(listed.path, folder) or self._is_named_values(listed)):
+                continue
+            if self.is_exhaustive or not os.path.abspath(listed.path).startswith(prefixes):
+                folders.setdefault(os.path.realpath(folder), os.path.normpath(folder))
+        return list(folders.values())
+
+    def _is_data(self, listed: ListedFile, folder: str) -> bool:
+        folder = find_innermost_chart(listed.path, folder)
+        name = name_in_chart(listed.path, folder)
+        return not (listed.named or name.startswith("crds/")) and self.known.open(folder).chart.may_read(name)
+
+    def _is_named_values(self, listed: ListedFile) -> bool:
+        if not (self.is_exhaustive and listed.named and has_values_name(listed.path)):
+            return False
+        return not has_top_level_object(read_if_possible(listed.path))
+
+    def _list_overridden(self, charts: Mapping[str, Chart]) -> list[str]:
+        """Return the charts that get only the values of ``-f``: those with one of their keys, or else all."""
+        if not self.values:
+            return []
+        matching = []
+        for folder, chart in charts.items():
+            if any(has_key_of(file.path, chart) for file in self.values):
+                matching.append(folder)
+        return matching or list(charts)
+
+    def _add_unused_values(self, folder: str, chart: Chart, found: FoundCharts) -> None:
+        for path in self._list_other_values(folder, chart):
+            if self.listing.has(path):
+                found.add_gap(path, Gap.VALUES_UNUSED)
+
+    def _list_other_values(self, folder: str, chart: Chart) -> list[str]:
+        """Return the values files of a chart that are neither excluded nor passed with ``-f``."""
+        passed = {identify_file(file.path) for file in self.values}
+        paths = [path for path in list_values_files(folder, chart) if identify_file(path) not in passed]
+        return [path for path in paths if not self.listing.exclusions.exclude(path)]
+
+    def _list_variants(self, folder: str, chart: Chart, found: FoundCharts) -> list[Variant]:
+        """Return the values that are deployed, and then those that only try the chart out."""
+        variants = []
+        for path in self._list_other_values(folder, chart):
+            name = name_in_chart(path, folder)
+            if gap := find_values_gap(path, name, chart, self.listing):
+                found.add_gap(path, gap)
+                continue
+            role = Role.BASE if name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
+            variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role))
+        return sorted(variants, key=lambda variant: variant.role is Role.BASE)
 
 
 def download_dependencies(chart: Chart, downloader: ChartDownloader | None) -> ToolResult | None:
@@ -139,112 +219,3 @@ def _require_values(values: Sequence[ValuesFile], *, has_chart: bool) -> None:
     for file in values:
         if not os.path.exists(file.path):
             raise UsageError(f"-f {format_file_name(file.name)}: there is no such file")
-
-
-def _is_rendered(listed: ListedFile, folder: str, known: Charts, *, is_exhaustive: bool) -> bool:
-    """Return whether helm reads a file. A manifest beside the templates, as in ``crds``, is judged as it is written."""
-    name = name_in_chart(listed.path, folder)
-    if name in DEFAULT_FILES or name.startswith(_RENDERED_FOLDERS):
-        return True
-    if name.startswith("crds/"):
-        return False
-    if listed.named and is_exhaustive:
-        text = read_if_possible(listed.path)
-        return (_has_values_name(listed.path) and not has_object(text)) or (
-            "{{" in text and known.is_part(listed.path, folder)
-        )
-    return known.open(folder).chart.may_read(name)
-
-
-def _list_variants(folder: str, chart: Chart, listing: Listing, found: FoundCharts) -> Iterator[Variant]:
-    """Yield the values that are deployed, and then those that only try the chart out."""
-    variants = []
-    for path in list_values_files(folder, chart):
-        name = format_file_name(path)
-        if listing.exclusions.exclude(path):
-            continue
-        own_name = name_in_chart(path, folder)
-        if gap := _find_gap(path, own_name, chart, listing):
-            found.files.add(identify_file(path))
-            found.gaps.append(Unjudged(gap, name, "values file"))
-            continue
-        role = Role.BASE if own_name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
-        variants.append(Variant(files=(ValuesFile(name, path),), role=role))
-    yield from sorted(variants, key=lambda variant: variant.role is Role.BASE)
-
-
-def _find_gap(path: str, name: str, chart: Chart, listing: Listing) -> Gap | None:
-    """Return why a chart is not rendered with a file that may have its values."""
-    if _HIDDEN.search(name) and not listing.has(path):
-        return Gap.NOT_ENTERED
-    text = read_if_possible(path)
-    if text.startswith(VAULT) or "sops" in parse_mapping(text):
-        return Gap.ENCRYPTED
-    may_be_data = not name.startswith("../") and chart.names_file(name) and not _has_values_name(path)
-    return Gap.VALUES_UNUSED if may_be_data else None
-
-
-def list_values_files(folder: str, chart: Chart) -> list[str]:
-    """Return those in a chart, and those next to it if it has no sibling."""
-    paths = []
-    for directory, folders, names in os.walk(folder):
-        own = [name for name in folders if not Path(directory, name, CHART_FILE).exists()]
-        folders[:] = sorted(name for name in own if not is_tool_directory(os.path.join(directory, name)))
-        inside = [os.path.join(directory, name) for name in sorted(names) if not name.startswith((".#", "._"))]
-        paths += [path for path in inside if _has_own_values(path, name_in_chart(path, folder), chart)]
-    parent = Path(os.path.realpath(folder) if Path(folder).is_symlink() else folder, os.pardir)
-    if len(list(parent.glob(f"*/{CHART_FILE}"))) == 1 and not (parent / CHART_FILE).exists():
-        around = sorted([*parent.glob("[!.]*"), *parent.glob("values/*")])
-        paths += [path for path in map(str, around) if _rate_values(path, chart) > _MOST_KEYS]
-    own_files = {identify_file(os.path.join(folder, name)) for name in DEFAULT_FILES}
-    return [os.path.normpath(path) for path in paths if identify_file(path) not in own_files]
-
-
-def _has_own_values(path: str, name: str, chart: Chart) -> bool:
-    """Return whether a file in a chart may have values. One known key suffices, unless it is hidden or may be data."""
-    if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
-        return False
-    text = read_if_possible(path)
-    has_known_key = _rate_keys(_read_keys(text), chart) > 0
-    if _HIDDEN.search(name):
-        return share == 1 and (has_known_key or "values" in name)
-    if chart.names_file(name):
-        is_template = "{{" in text and not parse_mapping(text)
-        return share > _MOST_KEYS and has_known_key and not is_template
-    return share > _MOST_KEYS or not chart.may_read(name)
-
-
-def _has_values_name(file: str) -> bool:
-    """Return whether a file is YAML with a usual name for values. chart-testing reads those in ``ci``."""
-    path = Path(file)
-    return path.suffix in (".yaml", ".yml") and ("values" in path.name or path.parent.name in ("ci", "values"))
-
-
-def _rate_values(path: str, chart: Chart) -> float:
-    """Return the share of a file's keys that a chart knows, or 1 if it has the name of a values file."""
-    if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json"):
-        return 0
-    keys = _read_keys(read_if_possible(path))
-    has_name = _has_values_name(path) or "values" in os.path.basename(path)
-    return 1 if has_name and keys is not None else _rate_keys(keys, chart)
-
-
-def _rate_keys(keys: frozenset[str] | None, chart: Chart) -> float:
-    """Return the share of keys that a chart knows. Those without a default, as ``name``, count only in a majority."""
-    if not keys:
-        return 0
-    declared = [entry.get("alias") or entry.get("name") for entry in chart.declared]
-    known = {"global", *chart.values, *map(str, declared), *(entry.name for entry in chart.dependencies)}
-    share = len(keys & (known | chart.used_keys)) / len(keys)
-    return share if keys & known or share > _MOST_KEYS else 0
-
-
-@functools.lru_cache(1)
-def _read_keys(text: str) -> frozenset[str] | None:
-    """Return the keys of a text, or None if it has objects or the tests of a chart. Each chart asks in turn."""
-    if has_object(text):
-        return None
-    content = parse_mapping(text)
-    if content.keys() >= {"apiVersion", "kind", "metadata"}:
-        return None
-    return None if is_chart_test(content) else frozenset(content or _TOP_KEY.findall(text))

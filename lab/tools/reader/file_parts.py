@@ -11,12 +11,15 @@ from lab.core.model import UsageError
 from lab.core.texts import read_if_possible
 from lab.manifest.read import identify_file
 from lab.tools import fragments
+from lab.tools.gitops.helmfiles import HELMFILE, is_helmfile
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
 from lab.tools.reader.build_parts import Builds
-from lab.tools.reader.charts import VAULT, ChartInput
+from lab.tools.reader.chart_files import is_plain_workload
+from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.listing import ListedFile, is_manifest
 from lab.tools.reader.objects import has_object, is_meant_as_manifest, list_parts, mentions_object
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
+from lab.tools.reader.values import VAULT
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
 from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 
@@ -75,16 +78,20 @@ class _Files:
         for key, listed in self._reader.listing.files.items():
             if self._reader.charts.covers(listed.path):
                 continue
-            if key in self._builds.data:
-                parts = self._read(listed) if _has_manifest(listed.path) else []
-                yield from (replace(own, gap=Gap.NO_OBJECT) if isinstance(own, Unjudged) else own for own in parts)
+            if key in self._builds.data or key in self._reader.charts.data:
+                parts = self._read(listed) if _has_manifest(listed.path) or is_plain_workload(listed.path) else []
+                yield from (replace(part, gap=Gap.NO_OBJECT) if isinstance(part, Unjudged) else part for part in parts)
             elif not self._is_built(key, listed.path):
                 is_patch = key in self._builds.patches
                 for part in self._read(listed):
                     yield replace(part, gap=Gap.PATCH) if is_patch and isinstance(part, ObjectPart) else part
 
     def _is_built(self, key: object, path: str) -> bool:
-        """Return whether the result of a kustomization, or its exclusion, stands for a file."""
+        """Return whether the result of a kustomization, or its exclusion, stands for a file.
+
+        A build stands for its patches, and for the resources in its directory. A resource elsewhere, such as
+        ``../shared.yaml``, is also judged as it is written. So are the resources of a build that failed.
+        """
         if key in self._builds.used:
             return key not in self._builds.shared
         if key in self._builds.resources or (key in self._builds.patches and os.path.basename(path) not in NAMES):
@@ -95,7 +102,10 @@ class _Files:
         opened = self._reader.open(listed)
         is_expected = listed.named or is_manifest(listed.path) or identify_file(listed.path) in self._builds.resources
         if isinstance(opened, InputText):
-            return self._read_text(opened, listed) if is_expected else _describe_other_file(opened.text, opened.file)
+            parts = self._read_text(opened, listed) if is_expected else _describe_other_file(opened.text, opened.file)
+            if all(part.gap is Gap.NO_OBJECT for part in parts) and is_helmfile(listed.path, opened.text):
+                return [Unjudged(Gap.RELEASE, opened.file, HELMFILE)]
+            return parts
         if opened and opened.gap is Gap.EMPTY:
             raise UsageError(f"{opened.file}: {opened.error}")
         return [opened] if opened and (is_expected or opened.gap is Gap.OTHER_FORMAT) else []
@@ -107,7 +117,7 @@ class _Files:
         if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
             return [Unjudged(Gap.OTHER_FORMAT, file)]
         if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
-            return []
+            return [Unjudged(Gap.VALUES_UNUSED, file, "values file")] if self._may_be_values(listed) else []
         unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
@@ -131,11 +141,11 @@ class _Files:
         return listed.named or os.path.basename(listed.path) in NAMES or is_meant_as_manifest(text) or is_values
 
     def _may_be_values(self, listed: ListedFile) -> bool:
-        return not self._reader.selection.values and self._reader.charts.may_be_values(listed.path)
+        return self._reader.charts.may_be_values(listed.path)
 
     def _choose_role(self, listed: ListedFile) -> Role:
         key = identify_file(listed.path)
-        if key in self._builds.data or key in self._builds.used:
+        if key in self._builds.data or key in self._builds.used or key in self._reader.charts.data:
             return Role.BASE
         if listed.named:
             return Role.DEPLOYED

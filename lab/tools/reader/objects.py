@@ -15,6 +15,7 @@ from lab.tools.unjudged.gaps import Gap, Unjudged
 _HEADER = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*[:=]\s*["']?(?:[\w./-]*v\d|[{$])""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind["']?\s*[:=]""")
 _TOP_HEADER = re.compile(r"""^(apiVersion:|[\s{]*"apiVersion")""", re.MULTILINE)
+_MARGIN_KEY = re.compile(r"^(apiVersion|kind):", re.MULTILINE)
 _HEADER_KEY = re.compile(r"""(apiVersion|kind|metadata)(?:["'\s]|\x1b\[[\d;]*m)*:""")
 _SECRET = re.compile(r"""\bkind["']?\s*:\s*["']?secret\b""", re.IGNORECASE)
 _TOOL_VERSIONS = ("kustomize.config.k8s.io/", "builtin", "skaffold/")
@@ -27,8 +28,21 @@ def mentions_object(text: str) -> bool:
 
 
 def has_object(text: str) -> bool:
-    """Return whether a text has the header of an object at its top level, as a values file never does."""
+    """Return whether a text seems to have the header of an object at its top level. It is not parsed."""
     return "apiVersion" in text and bool(_TOP_HEADER.search(text) and _KIND.search(text))
+
+
+def has_top_level_object(text: str) -> bool:
+    """Return whether a text has an object, and not only a header that is nested in values or quoted in a string.
+
+    In JSON, the indentation does not tell the depth. So the parser decides, unless the header is at the left margin.
+    """
+    if not has_object(text):
+        return False
+    if set(_MARGIN_KEY.findall(text)) == {"apiVersion", "kind"}:
+        return True
+    documents = read(text, "")
+    return any(isinstance(item, Problem) or _has_header(item.value) or _is_meant_as_object(item) for item in documents)
 
 
 def is_meant_as_manifest(text: str) -> bool:

@@ -65,6 +65,8 @@ class ObjectPart:
     gap: Gap | None = None
     original: str = ""
     """The key of the same object in a rendering with other values or, for one as written, in a build."""
+    repeated_with: tuple[str, ...] = ()
+    """The other values files with which its chart renders the same object."""
 
     @property
     def key(self) -> str:

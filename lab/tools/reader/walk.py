@@ -30,7 +30,11 @@ STDIN = "<stdin>"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InputSelection:
-    """What to read. If it ``is_exhaustive``, every base is built and every values file is rendered too."""
+    """What to read.
+
+    If it ``is_exhaustive``, every base, subchart and values file is rendered too. Each object then has a key and the
+    file that it comes from, and a release is named after its chart.
+    """
 
     listing: Listing = field(default_factory=Listing)
     namespace: str | None = None
@@ -69,9 +73,16 @@ class InputReader:
     @cached_property
     def charts(self) -> FoundCharts:
         """The charts of which the input has a part."""
-        from lab.tools.reader.charts import find_charts
+        from lab.tools.reader.charts import ChartFinder
 
-        return find_charts(self.selection, self.known_charts)
+        finder = ChartFinder(
+            listing=self.listing,
+            known=self.known_charts,
+            values=self.selection.values,
+            downloader=self.selection.downloader,
+            is_exhaustive=self.selection.is_exhaustive,
+        )
+        return finder.find()
 
     @cached_property
     def builds(self) -> list[KustomizeBuild]:

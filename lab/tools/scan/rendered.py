@@ -35,6 +35,8 @@ class RenderedFindings:
 
     def complete(self, plain: Sequence[ScanDiagnosis]) -> None:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
+        from lab.tools.reader.chart_files import list_unpacked_charts
+
         self._locate_named_findings()
         self._keep_plain_findings(plain)
         charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
@@ -43,11 +45,12 @@ class RenderedFindings:
         if charts:
             self._try_other_values()
         for name, output in charts.items():
-            self._add_unused_values(name, output.templates.chart)
+            for folder, chart in list_unpacked_charts(name, output.templates.chart).items():
+                self._add_unused_values(folder, chart)
 
     def _add_unused_values(self, name: str, chart: Chart) -> None:
         """Record the values files of a chart that are in it or in the input, unless they have an entry."""
-        from lab.tools.reader.charts import list_values_files
+        from lab.tools.reader.values import list_values_files
 
         report = self._report
         listed = {entry.file for entry in report.account.unevaluated}

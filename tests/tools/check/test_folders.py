@@ -10,7 +10,7 @@ from contextlib import ExitStack, nullcontext
 from typing import NamedTuple
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from lab.cli.main import main
@@ -185,9 +185,14 @@ HARMED = [
     {"app/a.yaml": gauge("more.example"), "crds/a.yaml": write_definition("more.example", size=INT32)},
     OFFICE | {"app/values.yaml": "office: 192.0.2.1/24"},
     OFFICE | {"app/values-prod.yaml": "office: 192.0.2.1/24"},
+    OFFICE | {"values-prod.yaml": "office: 192.0.2.1/24"},
 ]  # fmt: skip
 EXPORT = write_definition("more.example").replace("example}", "example, uid: a}", 1)
+SIBLING = write_chart("blog", a=SETTINGS) | {"blog/values.yaml": "theme: dark", "blog/ci/red.yaml": "theme: red"}
+SIBLING_VALUES = "-f input/blog/ci/red.yaml"
 ADDITIONS = [
+    SIBLING,
+    write_chart("."),
     {"dev/kustomization.yaml": "namespace: dev\nresources: [../app]"},
     {"fix/kustomization.yaml": "resources: [../app]\npatches: [{path: a.yaml}]", "fix/a.yaml": VALID},
     {"one/kustomization.yaml": "resources: [../app/a.yaml]\npatches: [{path: a.yaml}]", "one/a.yaml": VALID},
@@ -262,12 +267,24 @@ def test_the_whole_output_for_a_folder(check, transcript):
 
 @pytest.mark.exhaustive
 @settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
-@given(st.sampled_from(HARMED), st.lists(st.sampled_from(ADDITIONS), min_size=1, max_size=4), st.booleans())
-def test_more_input_never_hides_a_new_rejection(check, harmed, additions, allows_unjudged):
+@given(
+    harmed=st.sampled_from(HARMED),
+    additions=st.lists(st.sampled_from(ADDITIONS), min_size=1, max_size=4),
+    has_parent=st.booleans(),
+    flags=st.sets(st.sampled_from(["--allow-unjudged", SIBLING_VALUES])),
+)
+@example(harmed=HARMED[-1], additions=[SIBLING], has_parent=False, flags=set())
+@example(harmed=HARMED[-2], additions=[], has_parent=True, flags=set())
+@example(harmed=HARMED[-2], additions=[], has_parent=False, flags={SIBLING_VALUES})
+def test_more_input_never_hides_a_new_rejection(check, harmed, additions, has_parent, flags):
     shutil.rmtree("input", ignore_errors=True)
-    files = {f"input/{name}": text for own in (*additions, harmed) for name, text in own.items()}
-    flag = "--allow-unjudged" if allows_unjudged else ""
-    code, output, _ = check(files | {"input/other.yaml": SETTINGS}, f"input {BOTH} {flag}")
+    folder = "input/all/charts" if has_parent else "input"
+    files = {f"{folder}/{name}": text for group in (*additions, harmed) for name, text in group.items()}
+    if has_parent:
+        files |= write_chart("input/all") | {"input/all/values.yaml": "app: {office: 192.0.2.0/24}"}
+    if SIBLING_VALUES in flags:
+        files |= {f"input/{name}": text for name, text in SIBLING.items()}
+    code, output, _ = check(files | {"input/other.yaml": SETTINGS}, " ".join(["input", BOTH, *sorted(flags)]))
     assert (code, "newly rejected" in output.splitlines()[-1]) == (1, True)
 
 

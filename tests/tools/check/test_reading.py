@@ -200,7 +200,7 @@ def test_values_that_cannot_be_used_are_invalid_input(read, files, words):
 
 
 @needs_helm
-def test_a_chart_has_its_hooks_subcharts_and_definitions_once(read):
+def test_a_chart_has_its_hooks_subcharts_and_definitions_and_a_subchart_is_also_rendered_alone(read):
     hook = write_object(
         "ConfigMap", "{{ .Capabilities.KubeVersion.Version }}, annotations: {helm.sh/hook: pre-install}"
     )
@@ -213,6 +213,7 @@ def test_a_chart_has_its_hooks_subcharts_and_definitions_once(read):
         ("CustomResourceDefinition gauges.example.com (app/crds/gauges.yaml:1)", None),
         ("Service web (app/charts/db/templates/a.yaml)", None),
         ("ConfigMap v1.37.1 (app/templates/hook.yaml)", None),
+        ("Service web (app/charts/db/templates/a.yaml)", None),
     ]
 
 
