@@ -60,6 +60,14 @@ AREAS = {
             "tests/tools/tryout/test_pod_changes.py",
         ],
     ),
+    "reader": (
+        {
+            **{f"lab.tools.reader.{name}_parts": ["*"] for name in ("build", "chart", "file")},
+            **{f"lab.tools.reader.{name}": ["*"] for name in ("chart_files", "charts", "listing", "objects", "values")},
+            "lab.tools.gitops.helmfiles": ["*"],
+        },
+        ["tests/tools/reader", "tests/tools/check/test_reading.py", "tests/tools/check/test_verdict.py"],
+    ),
     "reproduction": ({"lab.report.reproduction": ["*"]}, ["tests/report/test_reproduction.py"]),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
