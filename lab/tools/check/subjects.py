@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable, Iterator
 
 from lab.answers.paths import follow
 from lab.core.texts import read_if_possible
@@ -35,13 +36,22 @@ def qualify(title: str, file: str, values: str, overlay: str | None) -> str:
 
 
 def _trace_value(part: ObjectPart, keys: KeyPath) -> str:
-    """Return the only line of a patch or values file with a field's value, unless the object's own file has it."""
+    """Return each values file or the only line of a patch with a field's value, unless the object's file has it."""
     _, value = follow(part.value, keys)
     pattern = _build_pattern(keys[-1], value) if keys and part.unit.settings else None
     if pattern is None or _list_places(pattern, part.item.file):
         return ""
+    if part.unit.is_chart:
+        return ", ".join(_cite_files(pattern, [*part.unit.settings, *part.repeated_with]))
     places = [place for file in part.unit.settings for place in _list_places(pattern, file)]
     return places[0] if len(places) == 1 else ""
+
+
+def _cite_files(pattern: re.Pattern[str], files: Iterable[str]) -> Iterator[str]:
+    """Yield each file that matches, with its line if only one does."""
+    for file in dict.fromkeys(files):
+        if places := _list_places(pattern, file):
+            yield places[0] if len(places) == 1 else file
 
 
 def _build_pattern(key: object, value: object) -> re.Pattern[str] | None:
