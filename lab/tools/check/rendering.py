@@ -57,6 +57,9 @@ def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Un
     histories = [dict(zip(by_version, own, strict=True)) for own in zip(*by_version.values(), strict=True)]
     for chart, variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).items():
         renderings = [rendering for history in variants for rendering in history.values()]
+        if renderings[0].job.chart.is_subchart:
+            yield from _list_subchart_gaps(variants)
+            continue
         if not any(rendering.parts or rendering.error for rendering in renderings):
             yield Unjudged(Gap.EMPTY, chart, CHART)
             continue
@@ -69,6 +72,14 @@ def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Un
             gap = Gap.CHART_FAILED if is_deployed else Gap.INCOMPLETE_BASE
             failures[0] = Unjudged(gap, chart, CHART, failures[0].error)
         yield from failures
+
+
+def _list_subchart_gaps(variants: Sequence[Mapping[str, ChartRendering]]) -> Iterator[Unjudged]:
+    """Yield the failures of a subchart alone. Its defaults need not render, because its parent completes them."""
+    defaults, *others = map(_describe_variant, variants)
+    if defaults and defaults.gap is not Gap.VALUES_FAILED:
+        yield defaults
+    yield from (failure for failure in others if failure and failure != defaults)
 
 
 def _get_last(history: Mapping[str, ChartRendering]) -> ChartRendering:
