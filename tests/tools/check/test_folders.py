@@ -132,6 +132,15 @@ CASES = {
     "a subchart that its parent turns off": Case(
         write_chart(rest="dependencies: [{name: app, version: 1.0.0, condition: db}]", a=SETTINGS) | write_chart("app/charts/app", a=POLICY) | {"app/values.yaml": "db: false"}, 1, NEWLY_REJECTED, f"app/charts/app {BOTH}"
     ),
+    "a subchart that needs its parent": Case(
+        write_chart() | write_chart("app/charts/app", a=write_policy("{{ .Values.global.office }}"))
+        | {"app/values.yaml": "global: {office: 192.0.2.0/24}"},
+        0, "Passed: 1 of 1", f". --strict {BOTH}",
+    ),
+    "the same value in the defaults and twice in other values": Case(
+        OFFICE | {"app/values.yaml": "office: 192.0.2.1/24", "app/prod.yaml": "office: 192.0.2.1/24\nb: 192.0.2.1/24"},
+        1, "value in app/values.yaml:1, app/prod.yaml)",
+    ),
     "an excluded base": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "1 of 1 object", f". --exclude /base {BOTH}"),
     "an excluded resource": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS}, 0, "Passed: 1 of 1", f". --exclude a.yaml {BOTH}"),
     "the resource of an unused component": Case({"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED),
