@@ -108,7 +108,17 @@ class InputReader:
         return [built.get(build.folder, build) for build in planned]
 
     def _is_selected(self, build: KustomizeBuild) -> bool:
-        return not (self.known_charts.is_template(build.file) or self.listing.exclusions.exclude(build.file))
+        return not (self._is_chart_template(build.file) or self.listing.exclusions.exclude(build.file))
+
+    def _is_chart_template(self, file: str) -> bool:
+        """Return whether a kustomization is input for helm, and does not merely lie in a chart or a subchart."""
+        from lab.tools.reader.chart_files import is_replaced_by_chart
+
+        folder = self.known_charts.find(os.path.dirname(file))
+        if folder is None or not self.known_charts.is_template(file):
+            return False
+        listed = ListedFile(file, named=False)
+        return "{{" in read_if_possible(file) or is_replaced_by_chart(listed, folder, self.known_charts)
 
     def _should_build(self, folder: str) -> bool:
         known = self.kustomizations

@@ -143,6 +143,12 @@ def test_a_helmfile_is_an_unrendered_release(file, text):
     assert list_gaps(read(SHOP | {file: text})) == [(file, Gap.RELEASE)]
 
 
+@pytest.mark.parametrize(("folder", "is_built"), [("charts/api/deploy", True), ("charts/api/templates", False)])
+def test_a_kustomization_in_a_subchart_is_built_unless_it_is_a_template(folder, is_built):
+    write_files(UMBRELLA | {f"shop/{folder}/kustomization.yaml": "resources: []"})
+    assert bool(open_input(".").builds) == is_built
+
+
 @needs_helm
 def test_a_definition_of_a_subchart_is_judged_once():
     file = "shop/charts/api/crds/a.yaml"
