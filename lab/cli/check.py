@@ -45,7 +45,7 @@ def check(
         list[str] | None, typer.Option("--exclude", metavar="PATTERN", help="Leave out paths, as .gitignore does.")
     ] = None,
     values: Annotated[
-        list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="The only values for all charts.")
+        list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="Values for all charts.")
     ] = None,
     download: DownloadOption = False,
     allow_unjudged: AllowUnjudgedOption = False,
