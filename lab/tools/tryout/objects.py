@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.files import write_atomically
 from lab.core.model import Cell
@@ -30,6 +30,7 @@ class Checked:
 def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
     """Reach the verdict, and store the answers. Raise UsageError if there was nothing to answer for."""
     verdict = CheckVerdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
+    verdict = replace(verdict, typed_versions=trial.flags.versions)
     if not source.workloads:
         if not verdict.measure_coverage().total:
             source.require_anything()
