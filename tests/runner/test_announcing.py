@@ -51,11 +51,11 @@ def test_a_damaged_earlier_attempt_does_not_end_the_run(announcing, capfd):
     assert announcing.store.attempts(stage="kernel")
 
 
-def test_a_failed_stage_gives_its_cause_once(announcing, capfd):
+def test_a_failed_stage_leaves_its_cause_to_the_report(announcing, capfd):
     run(plan(replaying("class", raising(NodeError("no pod came up")))), announcing)
 
     lines = read_lines(capfd)
-    assert sum("no pod came up" in line for line in lines) == 1
+    assert not any("no pod came up" in line for line in lines)
     assert sum(line.startswith("v1.34.12: the class stage failed with 3 of 3 claims UNKNOWN") for line in lines) == 1
 
 

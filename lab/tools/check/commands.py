@@ -12,6 +12,9 @@ from lab.tools.unjudged.gaps import Gap
 def write_remedy(gap: Gap, verdict: CheckVerdict, program: str) -> str:
     """Return what closes a gap, for the user of a program such as ``lab check``."""
     command = fill_command(WORDS[gap].command, verdict, program)
+    if gap is Gap.VALUES_UNUSED and verdict.is_strict:
+        # With -f, the other values files of the chart stay unused.
+        return f"leave it out of this check with --exclude, and {WORDS[gap].remedy} {command}"
     return f"{WORDS[gap].remedy} {command}".rstrip()
 
 

@@ -77,7 +77,9 @@ def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Un
 def _list_subchart_gaps(variants: Sequence[Mapping[str, ChartRendering]]) -> Iterator[Unjudged]:
     """Yield the failures of a subchart alone. Its defaults need not render, because its parent completes them."""
     defaults, *others = map(_describe_variant, variants)
-    if defaults and defaults.gap is not Gap.VALUES_FAILED:
+    # Helm ignores the kubeVersion of a subchart, and the dependencies of a disabled one.
+    is_tool_fault = defaults and defaults.gap in (Gap.TOOL_MISSING, Gap.TOOL_FAILED)
+    if defaults and (is_tool_fault or defaults in others):
         yield defaults
     yield from (failure for failure in others if failure and failure != defaults)
 

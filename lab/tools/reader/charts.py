@@ -124,6 +124,8 @@ class ChartFinder:
             failure = download_dependencies(chart, self.downloader)
             entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
             found.inputs.append(entry)
+        rendered = {variant.name for entry in found.inputs for variant in entry.variants}
+        found.gaps = [part for part in found.gaps if part.file not in rendered]
         return found
 
     def _list_chart_files(self) -> list[str]:

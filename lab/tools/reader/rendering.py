@@ -66,7 +66,7 @@ def render_all(jobs: Sequence[RenderingJob], selection: InputSelection) -> list[
             names = ", ".join(job.chart.chart.list_missing())
             error = f"found in Chart.yaml, but missing in charts/ directory: {names}"
         elif error:
-            error = explain_error(error, job.chart.chart, job.variant.files)
+            error = explain_error(error, job.chart.chart, job.variant.files, job.version)
         renderings.append(ChartRendering(job=job, call=call, output=result.output, error=error, gap=gap))
     return renderings
 

@@ -36,6 +36,8 @@ _NO_VALUES_FOLDERS = ("templates/", "charts/", "crds/")
 _TOP_KEY = re.compile(r"^([\w-]+):", re.MULTILINE)
 """The keys of a file that does not parse."""
 _HIDDEN = re.compile(r"(?:^|/)\.[^./]")
+_ALL_VALUES = re.compile(r"\.Values(?![.\w])")
+_SELECTED_NAME = re.compile(r'[."]([\w-]+)')
 _MOST_KEYS = 0.5
 
 
@@ -112,7 +114,8 @@ def resembles_values(path: str, chart: Chart) -> bool:
 def has_key_of(path: str, chart: Chart) -> bool:
     """Return whether a file has a key that a chart knows or uses, also through a library chart.
 
-    ``global`` counts only if the chart mentions it, or has a dependency to pass it to.
+    ``global`` counts only if the chart mentions it, or has a dependency to pass it to. A template that takes
+    ``.Values`` as a whole, as in ``with .Values`` or ``index .Values "zone"``, may use every name that it selects.
     """
     keys = _list_known_keys(chart) | chart.used_keys
     for part, _ in chart.walk():
@@ -120,6 +123,9 @@ def has_key_of(path: str, chart: Chart) -> bool:
             keys |= part.used_keys
     if chart.declared or chart.dependencies:
         keys.add("global")
+    for text in chart.templates.values():
+        if _ALL_VALUES.search(text):
+            keys.update(_SELECTED_NAME.findall(text))
     return not keys.isdisjoint(_read_keys(read_if_possible(path)) or ())
 
 

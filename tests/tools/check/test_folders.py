@@ -132,6 +132,15 @@ CASES = {
     "a subchart that its parent turns off": Case(
         write_chart(rest="dependencies: [{name: app, version: 1.0.0, condition: db}]", a=SETTINGS) | write_chart("app/charts/app", a=POLICY) | {"app/values.yaml": "db: false"}, 1, NEWLY_REJECTED, f"app/charts/app {BOTH}"
     ),
+    "the kubeVersion of a subchart": Case(
+        write_chart() | write_chart("app/charts/old", "kubeVersion: <1.37.0-0", a=VALID), 0, "Passed"
+    ),
+    "values that a template reads indirectly": Case(
+        write_chart(a=write_policy('{{ index .Values "office" | default "192.0.2.0/24" }}'))
+        | {"values-prod.yaml": "office: 192.0.2.1/24"},
+        1,
+        NEWLY_REJECTED,
+    ),
     "a subchart that needs its parent": Case(
         write_chart() | write_chart("app/charts/app", a=write_policy("{{ .Values.global.office }}"))
         | {"app/values.yaml": "global: {office: 192.0.2.0/24}"},
