@@ -134,8 +134,8 @@ class Analysis:
                 measured.update(group.cells)
         attempts: list[Reading] = []
         for table in tables:
-            own = self.group.comparisons.get(table.stage)
-            if own and own.key == table.key:
+            user_table = self.group.comparisons.get(table.stage)
+            if user_table and user_table.key == table.key:
                 attempts += table.attempts
         return [attempt for attempt in attempts if attempt.cell not in measured]
 

@@ -85,9 +85,9 @@ def list_unpaired(
 
 
 def _list_unpaired(cells: Sequence[CellResults], pairs: Sequence[Pair]) -> list[str]:
-    paired = {own.cell for own, _ in pairs}
+    paired = {results.cell for results, _ in pairs}
     names = [results.cell.label for results in cells if results.cell not in paired]
-    for own, partner in pairs:
-        suffix = f" of {own.cell.label}" if len(cells) > 1 else ""
-        names += [f"the {stage} stage{suffix}" for stage in own.attempts if stage not in partner.attempts]
+    for results, partner in pairs:
+        suffix = f" of {results.cell.label}" if len(cells) > 1 else ""
+        names += [f"the {stage} stage{suffix}" for stage in results.attempts if stage not in partner.attempts]
     return list(dict.fromkeys(names))

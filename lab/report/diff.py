@@ -149,21 +149,21 @@ class Diff:
         """Summarise the changes in one sentence. Beside the user's own values, those of the reference do not count."""
         if self.is_with_itself:
             return f"From {self.a.title} to {self.b.title}: the same attempts are on both sides, so nothing is compared"
-        own = self.drop_fillers()
-        parts = [*own._summarize_breaks(), own.summarize_effects(), *self.summarize_counts()]
+        without_fillers = self.drop_fillers()
+        parts = [*without_fillers._summarize_breaks(), without_fillers.summarize_effects(), *self.summarize_counts()]
         return f"From {self.a.title} to {self.b.title}: {'; '.join(filter(None, parts))}"
 
     def summarize_counts(self) -> list[str]:
         """Count the values and answers that changed, and those that were compared."""
-        own = self.drop_fillers()
-        total = own.count_values()
-        parts = [f"{own.count('changed')} of {total} values changed"]
-        if missing := own.count("missing"):
+        without_fillers = self.drop_fillers()
+        total = without_fillers.count_values()
+        parts = [f"{without_fillers.count('changed')} of {total} values changed"]
+        if missing := without_fillers.count("missing"):
             parts.append(f"{missing} were measured on one side only")
         if fillers := sum(len(row.versions) for row in self.rows) - total - missing:
             parts.append(f"{fillers} more involve the reference")
-        if differing := sum(part.differing for part in own.answers):
-            parts.append(f"{differing} of the cluster's {count(own.count_answers(), 'answer')} changed")
+        if differing := sum(part.differing for part in without_fillers.answers):
+            parts.append(f"{differing} of the cluster's {count(without_fillers.count_answers(), 'answer')} changed")
         return parts
 
     def is_filler(self, reference: tuple[bool, bool]) -> bool:
@@ -390,9 +390,9 @@ def _list_refusals(answers: Answers) -> dict[str, Sequence[str]]:
     return {answer.file: answer.content["rejection"] for answer in actions if answer.content["rejection"]}
 
 
-def _list_unanswered(own: Answers, other: Answers) -> list[str]:
+def _list_unanswered(answers: Answers, other: Answers) -> list[str]:
     dry_runs = [request for request in other.by_request if request.source is Source.DRY_RUN]
-    return [request.pod for request in dry_runs if request not in own.by_request]
+    return [request.pod for request in dry_runs if request not in answers.by_request]
 
 
 def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPair]:

@@ -91,11 +91,13 @@ def _has_versions(diff: Diff) -> bool:
 def _write_heading(diff: Diff, entries: Sequence[ChangeEntry]) -> str:
     if diff.is_with_itself:
         return diff.summarize()
-    own = diff.drop_fillers()
+    without_fillers = diff.drop_fillers()
     # Without any result of the user on both sides, the marked entries are all that there is to say.
-    has_own = bool(own.count_values() or own.count_answers())
-    counted = own if has_own else diff
-    result = summarize(entry for entry in entries if not (has_own and diff.is_filler(entry.first.quantity.reference)))
+    has_user_results = bool(without_fillers.count_values() or without_fillers.count_answers())
+    counted = without_fillers if has_user_results else diff
+    result = summarize(
+        entry for entry in entries if not (has_user_results and diff.is_filler(entry.first.quantity.reference))
+    )
     compared = f"{count(counted.count_values(), 'value')} and {count(counted.count_answers(), 'answer')}"
     if not result and not (counted.count_values() or counted.count_answers()):
         result = "nothing was measured on both sides"
@@ -105,7 +107,7 @@ def _write_heading(diff: Diff, entries: Sequence[ChangeEntry]) -> str:
         result = f"nothing changed in the {compared} compared"
         if missing := counted.count("missing"):
             result += f", but only one side has {count(missing, 'more value')}"
-    if not has_own and diff.count_values():
+    if not has_user_results and diff.count_values():
         result += ", with values of the reference"
     return f"From {diff.a.title} to {diff.b.title}, {result}."
 

@@ -20,7 +20,7 @@ def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
     """Return sentences about the user's newest run, unless the results of ``analysis`` are all from that run."""
     attempts = analysis.group.attempts
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
-    own = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
+    run_attempts = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
     sentences = []
     subject = "The newest run"
     newest = selection.newest
@@ -32,8 +32,10 @@ def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
         subject = "The newest valid run"
     elif newest is not None and newest.run_id != newest_valid.run_id:
         subject = "The newest run in these tables"
-    if len(own) < len(attempts) and not analysis.group.is_reference:
-        sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, analysis)}")
+    if len(run_attempts) < len(attempts) and not analysis.group.is_reference:
+        sentences.append(
+            f"{subject} ({_format_start(run_attempts)}) measured {_describe_coverage(run_attempts, analysis)}"
+        )
         sentences.append("The rest is from earlier runs on the same kind of node")
     return sentences
 

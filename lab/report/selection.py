@@ -228,12 +228,12 @@ def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
     for attempt in _sort_for_display(choice.invalid):
         reason = "; ".join(attempt.exclusion_reasons) or QUICK_RUN
         left_out.setdefault(reason, []).append(format_attempt(attempt))
-    own = [attempt for attempt in attempts if not (attempt.quick or attempt.is_reference)]
+    user_attempts = [attempt for attempt in attempts if not (attempt.quick or attempt.is_reference)]
     return Selection(
         groups=group_attempts(choice.chosen, experiment),
         replaced=_sort_for_display(choice.replaced),
         left_out=left_out,
-        newest=min(own, key=rank, default=None),
+        newest=min(user_attempts, key=rank, default=None),
         set_aside=choice.set_aside,
     )
 

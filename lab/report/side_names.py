@@ -116,8 +116,10 @@ def _split_folder(name: str) -> tuple[str, str]:
 
 def _describe_own_with_other_gates(shown: Cell, folder: str, analyses: Sequence[Analysis]) -> list[str]:
     """Name the user's results of the version that the reference stands in for."""
-    own = _list_cells([analysis for analysis in analyses if not analysis.group.is_reference])
-    cells = [cell for cell in own if cell.gates != shown.gates and Version.parse(cell.version).plain == shown.version]
+    user_cells = _list_cells([analysis for analysis in analyses if not analysis.group.is_reference])
+    cells = [
+        cell for cell in user_cells if cell.gates != shown.gates and Version.parse(cell.version).plain == shown.version
+    ]
     if not cells:
         return []
     names = _offer_names(cells, folder, analyses)

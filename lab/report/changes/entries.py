@@ -92,10 +92,12 @@ def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
     leaders: list[Change] = []
     consequences: dict[Hashable, list[Change]] = {}
     restatements: dict[Hashable, list[Change]] = {}
-    for own in group_pairs(((change.member, change.quantity.reference), change) for change in changes).values():
-        for change in own:
-            original = _find_original(change, own)
-            leader = _find_leader(original or change, own)
+    for member_changes in group_pairs(
+        ((change.member, change.quantity.reference), change) for change in changes
+    ).values():
+        for change in member_changes:
+            original = _find_original(change, member_changes)
+            leader = _find_leader(original or change, member_changes)
             if leader is change:
                 leaders.append(change)
             else:
@@ -112,24 +114,24 @@ def _group(changes: Iterable[Change]) -> dict[Hashable, list[Change]]:
     return group_pairs((_identify(change), change) for change in changes)
 
 
-def _find_original(change: Change, own: Sequence[Change]) -> Change | None:
+def _find_original(change: Change, member_changes: Sequence[Change]) -> Change | None:
     """Return the change of the same pod that this one only restates."""
     prefix = _RESTATED.get(change.quantity.subject)
     if prefix is None:
         return None
-    for other in own:
+    for other in member_changes:
         is_same_moment = other.step in ("", change.step) or other.effect is Effect.CLASS
         if other.quantity.subject.startswith(prefix) and is_same_moment and other.effect is not Effect.REPORT:
             return other
     return None
 
 
-def _find_leader(change: Change, own: Sequence[Change]) -> Change:
+def _find_leader(change: Change, member_changes: Sequence[Change]) -> Change:
     """Return the change of the same pod under which this one is listed, or else this one."""
-    leaders = [other for other in own if _is_listed_under(change, other)]
+    leaders = [other for other in member_changes if _is_listed_under(change, other)]
     if not leaders:
         return change
-    return _find_leader(min(leaders, key=lambda leader: leader.effect is Effect.CLASS), own)
+    return _find_leader(min(leaders, key=lambda leader: leader.effect is Effect.CLASS), member_changes)
 
 
 def _is_listed_under(change: Change, other: Change) -> bool:

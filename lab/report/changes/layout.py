@@ -178,12 +178,12 @@ def _cite(change: Change) -> str:
 
 def _locate(entry: ChangeEntry, example: Change, layout: Layout) -> str:
     """Name the example, with its steps and containers, and count or name the other pods."""
-    own = [change for change in entry.changes if change.member == example.member]
+    member_changes = [change for change in entry.changes if change.member == example.member]
     parts = [_cite(example)]
     if len({change.name for change in entry.changes}) > 1:
-        parts.append(join_names([change.quantity.description.owner for change in own], MAX_NAMES))
+        parts.append(join_names([change.quantity.description.owner for change in member_changes], MAX_NAMES))
     # The moments of other stages are only the names of their raw files.
-    steps = [f'"{change.step}"' for change in own if change.step and change.quantity.key[0] == "steps"]
+    steps = [f'"{change.step}"' for change in member_changes if change.step and change.quantity.key[0] == "steps"]
     if steps and example.owner.noun != "step":
         parts.append(f"at step {join_names(steps, 1)}")
     text = ", ".join(filter(None, parts))

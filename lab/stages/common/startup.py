@@ -128,9 +128,9 @@ class StartWatch:
 
 def find_running_hook(pod: JSON, events: Sequence[ApiEvent]) -> str:
     """Return a container that is in its postStart hook. Its status is not updated until the hook returns."""
-    own = [event for event in events if event.uid == pod["metadata"]["uid"]]
-    started = {event.container for event in own if event.reason == "Started"}
-    failed = {event.container for event in own if event.failed_hook is Hook.POST_START}
+    pod_events = [event for event in events if event.uid == pod["metadata"]["uid"]]
+    started = {event.container for event in pod_events if event.reason == "Started"}
+    failed = {event.container for event in pod_events if event.failed_hook is Hook.POST_START}
     statuses = read_status(pod).containers
     for name in _list_hooked(pod):
         status = statuses.get(name, NOT_CREATED)

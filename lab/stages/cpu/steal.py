@@ -64,7 +64,7 @@ def _restore_window(window: Window, direction: int) -> Window:
 
 def write_note(shares: Shares) -> str:
     """Return a clause about steal time that may have lowered the pods' cores visibly, or an empty string."""
-    fractions = [fraction for own in group_steal(shares).values() for fraction in own]
+    fractions = [fraction for pod_fractions in group_steal(shares).values() for fraction in pod_fractions]
     if not is_complete(shares) or max(fractions) < NOTABLE_STEAL:
         return ""
     steal = format_range(fractions, "{:.0%}")
