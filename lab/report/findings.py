@@ -93,7 +93,5 @@ def _compare_ratio(measured: object, published: float | None, outcome: FindingOu
         outcome = replace(outcome, published=f"{published:.1%}")
     if not isinstance(measured, int | float):
         return outcome
-    # The article has one decimal. Near a threshold of its claim, the effect has more.
-    text = max(outcome.text, f"{measured:.1%}", key=len)
     agrees = None if published is None else is_near(measured, published)
-    return replace(outcome, text=text, agrees=agrees)
+    return replace(outcome, agrees=agrees)

@@ -14,8 +14,9 @@ CELL = Cell(distro="upstream", version="v1.37.1", gates=())
         ("percent(x)", 0.096, "9.6%"),
         ("percent(x)", 0.09996, "9.996%"),
         ("percent(x)", 0.104, "10.4%"),
-        ("percent(x)", 0.1, ""),
-        ("percent(x)", 0.13, ""),
+        ("percent(x)", 0.1, "10.0%"),
+        ("percent(x)", 0.1256, "12.6%"),
+        ("percent(x)", 1, "100.0%"),
         ("round(x)", 29.7, "29.7"),
         ("round(x, 1)", 29.97, "29.97"),
         ("round(x)", 35.2, ""),
@@ -24,6 +25,6 @@ CELL = Cell(distro="upstream", version="v1.37.1", gates=())
         ("x", 29.7, ""),
     ],
 )
-def test_decimals_are_added_only_next_to_a_threshold(show, value, text):
+def test_further_decimals_are_added_only_next_to_a_threshold(show, value, text):
     thresholds = list_thresholds(["-5 < x < 0.10", "not 30 <= x < 60 or gate('A', True)"])
     assert format_precisely(show, thresholds, CELL, {"x": value}) == text

@@ -56,7 +56,7 @@ def test_a_diff_names_the_steal_time_of_one_side(tmp_path, capfd, other):
     first = tmp_path / {"idle": "idle", "published": "published.toml"}[other]
 
     assert main(["diff", str(first), str(tmp_path / "busy"), "--experiment", str(ROOT)]) == EXIT_OK
-    assert f"Warning: cpu on {version}: CPU steal time was 8%" in read_words(capfd)
+    assert f"Warning: cpu on {version}: CPU steal time was 8.0%" in read_words(capfd)
 
 
 def test_a_diff_of_undisturbed_attempts_has_no_doubt(experiment, node, capfd):

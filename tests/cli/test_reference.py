@@ -108,7 +108,7 @@ def test_a_diff_marks_the_stage_that_the_user_did_not_measure(clone, capfd):
     measure("v1.37.1")
     lines = lab(capfd, "diff", "1.36", "1.37", "-o", "markdown")
     assert "❌ BestEffort |" in lines
-    assert "❌ 11% (reference) |" in lines
+    assert "❌ 10.8% (reference) |" in lines
     assert "From v1.36.5 to v1.37.1, 2 pods get another class." in lines
     assert "In all: 1 better, nothing worse;" in lines
     assert "more involve the reference" in lines

@@ -115,7 +115,7 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
     assert [row["reference"] for row in rows] == ["false", "false", "true", "true"]
     ratios = [float(row["value"]) for row in rows]
     affected, fixed, *_ = ratios
-    percentages = [f"{ratio:.0%}" for ratio in ratios]
+    percentages = [f"{ratio:.1%}" for ratio in ratios]
     assert len(set(percentages)) == 4, "the test cannot tell the droplets from the reference"
 
     verdicts = json.loads(lab("summary", "--html", "page.html", "--junit", "claims.xml", "--json"))
@@ -129,7 +129,7 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
         assert re.findall(r"[❌✅✗✓] ([\d.]+%)", text)[:2] == [f"{affected:.1%}", f"{fixed:.1%}"]
     assert_article_is_beside_the_droplets(*pages)
     for text in (printed, lab("diff", *VERSIONS, "-o", "markdown")):
-        assert re.findall(r"[❌✅✗✓] (\d+%)", text)[:2] == percentages[:2]
+        assert re.findall(r"[❌✅✗✓] ([\d.]+%)", text)[:2] == percentages[:2]
     suites = ElementTree.parse(clone / "claims.xml").iter("testsuite")
     assert [suite.get("name") for suite in suites][:2] == CELLS
 

@@ -87,10 +87,10 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
     analysis = find(readings, "v1.36.5", FIX_OFF)
     _, rows = terminal.build_verdicts_table(analysis, with_held=False, with_values=False)
 
-    assert "The effect is there: 11% on v1.36.5; " in rows[0][1]
+    assert "The effect is there: 10.8% on v1.36.5; " in rows[0][1]
     assert "v1.36.5: predicted ratio < 0.10" in rows[0][1]
     assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
-    assert "only 11% of the CPU" in analysis.headlines["cpu"][0]
+    assert "only 10.8% of the CPU" in analysis.headlines["cpu"][0]
 
 
 def test_another_missed_prediction_has_its_value_but_no_headline(readings):
@@ -98,7 +98,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
     analysis = find(readings, "v1.36.5", claims=[claim])
 
-    assert analysis.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
+    assert analysis.describe_missed_effect(claim).startswith("Measured: 10.8% on v1.36.5 (CPU")
     assert analysis.headlines == {}
 
 
@@ -135,7 +135,7 @@ def test_a_headline_has_no_value_that_is_falsified_or_was_not_measured(readings)
     falsified = change(readings, AFFECTED, claim.id, Verdict.FALSIFIED, ratio=0.9)
     headline = find(falsified, AFFECTED, "v1.36.5").write_headline(claim)
     assert headline.startswith("On 1.36 a pod")
-    assert "only 11% of" in headline
+    assert "only 10.8% of" in headline
 
     unmeasured = replace(claim, effect=EffectRow(label="CPU", show="absent"))
     assert find(readings, AFFECTED).write_headline(unmeasured) == ""

@@ -48,7 +48,7 @@ def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
     for name, cores in group_cores(shares).items():
         row = (labels.get(name, name),)
         request = _read_request(shares, name)
-        received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if has_result else None
+        received = _measure_share(statistics.median(cores), "{:.3f}", "cores") if has_result else None
         entries += [
             Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
             Entry.from_measurement(row, received, "Received", _choose_tone(shares, name), _name_cores(name)),

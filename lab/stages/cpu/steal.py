@@ -67,5 +67,5 @@ def write_note(shares: Shares) -> str:
     fractions = [fraction for pod_fractions in group_steal(shares).values() for fraction in pod_fractions]
     if not is_complete(shares) or max(fractions) < NOTABLE_STEAL:
         return ""
-    steal = format_range(fractions, "{:.0%}")
+    steal = format_range(fractions, "{:.1%}")
     return f"CPU steal time was {steal}, so the pods may have received that much less than on an idle machine"

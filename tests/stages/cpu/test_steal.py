@@ -195,7 +195,7 @@ def test_steady_steal_time_on_a_droplet_gives_a_result(cpus, last, claim):
     judgement = node.judge(claim)
     assert (judgement.verdict, judgement.warning, len(node.windows)) == (Verdict.HELD, "", 6)
     (note,) = node.list_notes()
-    assert note.startswith("CPU steal time was 15%")
+    assert note.startswith("CPU steal time was 15.0%")
 
 
 def test_lab_try_shows_the_steal_time_next_to_the_cores(capsys):
@@ -203,7 +203,7 @@ def test_lab_try_shows_the_steal_time_next_to_the_cores(capsys):
 
     cgroups._show_cpu([], [Mock(observation=shares, problem="", cell=cell_of(VERSION))])
 
-    assert "On v1.37.1, CPU steal time was 15%" in capsys.readouterr().out
+    assert "On v1.37.1, CPU steal time was 15.0%" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("least", "verdict"), [(0.4, Verdict.HELD), (0.55, Verdict.UNKNOWN), (0.7, Verdict.FALSIFIED)])
