@@ -14,7 +14,7 @@ from lab.report.article_remarks import join_with_and
 from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 
-CellsByTopic = Mapping[str, Sequence[Cell]]
+CellsByStage = Mapping[str, Sequence[Cell]]
 PASSING = (Verdict.HELD, Verdict.MISSED)
 """A claim that missed its prediction is not falsified, so its effect is there."""
 
@@ -23,7 +23,7 @@ PASSING = (Verdict.HELD, Verdict.MISSED)
 class Result:
     """The worst verdict of a finding's claims in a cell. It is None if the pods or claims are not the article's."""
 
-    topic: str
+    stage: str
     cell: Cell
     verdict: Verdict | None
 
@@ -53,9 +53,13 @@ def list_sentences(analysis: Analysis) -> list[str]:
     falsified = _select(results, Verdict.FALSIFIED)
     reproduced = _select(with_bug, *PASSING)
     fixed = _select(with_fix, *PASSING)
-    measured = len(falsified.keys() | {result.topic for result in with_bug})
+    measured = len(falsified.keys() | {result.stage for result in with_bug})
     sentences = _state_answer(falsified, reproduced, measured) if with_bug or falsified or not fixed else []
-    if fixed:
+    if not falsified and _repeats_stages(fixed, reproduced):
+        stages = "stage" if len(fixed) == 1 else "stages"
+        versions = _name_common_versions(fixed)
+        sentences.append(f"In the same {stages}, its results with the fix were reproduced on {versions}.")
+    elif fixed:
         owner = "Its" if sentences else "The article's"
         sentences.append(f"{owner} results with the fix were reproduced{_locate(fixed)}.")
     if unknown := _select(results, Verdict.UNKNOWN):
@@ -75,7 +79,7 @@ def _list_results(analysis: Analysis) -> list[Result]:
             if attempt := attempts.get((finding.stage, cell)):
                 has_same_pods = article_values.has_same_pods(analysis.group.comparisons[finding.stage])
                 verdict = _judge(finding, attempt) if has_same_pods else None
-                results.append(Result(topic=finding.topic, cell=cell, verdict=verdict))
+                results.append(Result(stage=finding.stage, cell=cell, verdict=verdict))
     return results
 
 
@@ -87,11 +91,11 @@ def _judge(finding: article.Finding, attempt: Reading) -> Verdict | None:
     return get_worst(verdicts[key] for key in keys)
 
 
-def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByTopic:
-    return group_pairs((result.topic, result.cell) for result in results if result.verdict in verdicts)
+def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByStage:
+    return group_pairs((result.stage, result.cell) for result in results if result.verdict in verdicts)
 
 
-def _state_answer(falsified: CellsByTopic, reproduced: CellsByTopic, measured: int) -> list[str]:
+def _state_answer(falsified: CellsByStage, reproduced: CellsByStage, measured: int) -> list[str]:
     if falsified:
         sentences = [f"{_count(falsified, measured)} not reproduced{_locate(falsified)}."]
         if reproduced:
@@ -102,9 +106,9 @@ def _state_answer(falsified: CellsByTopic, reproduced: CellsByTopic, measured: i
     return ["These results cannot tell whether the article's five findings hold."]
 
 
-def _count(cells_by_topic: CellsByTopic, measured: int) -> str:
+def _count(cells_by_stage: CellsByStage, measured: int) -> str:
     """Begin a sentence about some of the findings that were measured. The others are neither reproduced nor lost."""
-    number = len(cells_by_topic)
+    number = len(cells_by_stage)
     verb = "was" if number == 1 else "were"
     if number == len(article.FINDINGS):
         return "All five findings of the article were"
@@ -117,17 +121,29 @@ def _count(cells_by_topic: CellsByTopic, measured: int) -> str:
     return f"{number} of the {measured} measured findings of the article {verb}"
 
 
-def _locate(cells_by_topic: CellsByTopic) -> str:
-    """Continue a sentence with the versions, and with the topics unless all five have the same versions."""
-    versions = {_name_versions(cells) for cells in cells_by_topic.values()}
-    if len(cells_by_topic) == len(article.FINDINGS) and len(versions) == 1:
-        return f" on {versions.pop()}"
-    return f": {_name(cells_by_topic)}"
+def _locate(cells_by_stage: CellsByStage) -> str:
+    """Continue a sentence with the versions, and with the stages unless all five have the same versions."""
+    versions = _name_common_versions(cells_by_stage)
+    if len(cells_by_stage) == len(article.FINDINGS) and versions:
+        return f" on {versions}"
+    return f": {_name(cells_by_stage)}"
 
 
-def _name(cells_by_topic: CellsByTopic) -> str:
-    by_versions = group_pairs((_name_versions(cells), topic) for topic, cells in cells_by_topic.items())
-    return "; ".join(f"{join_with_and(topics)} on {versions}" for versions, topics in by_versions.items())
+def _repeats_stages(fixed: CellsByStage, reproduced: CellsByStage) -> bool:
+    """Return whether the sentence about the fix would list the stages that the answer has just listed."""
+    is_partial = len(fixed) < len(article.FINDINGS)
+    return is_partial and fixed.keys() == reproduced.keys() and bool(_name_common_versions(fixed))
+
+
+def _name_common_versions(cells_by_stage: CellsByStage) -> str:
+    """Name the versions if every stage has the same ones, or return an empty string."""
+    versions = {_name_versions(cells) for cells in cells_by_stage.values()}
+    return versions.pop() if len(versions) == 1 else ""
+
+
+def _name(cells_by_stage: CellsByStage) -> str:
+    by_versions = group_pairs((_name_versions(cells), stage) for stage, cells in cells_by_stage.items())
+    return "; ".join(f"{join_with_and(stages)} on {versions}" for versions, stages in by_versions.items())
 
 
 def _name_versions(cells: Sequence[Cell]) -> str:
@@ -135,15 +151,15 @@ def _name_versions(cells: Sequence[Cell]) -> str:
 
 
 def _list_unmeasured(results: Sequence[Result]) -> list[str]:
-    stages = {finding.topic: finding.stage for finding in article.FINDINGS}
-    measured = {result.topic for result in results}
-    with_bug = {result.topic for result in results if article.has_bug(result.cell)}
+    stages = [finding.stage for finding in article.FINDINGS]
+    measured = {result.stage for result in results}
+    with_bug = {result.stage for result in results if article.has_bug(result.cell)}
     sentences = []
     if not with_bug:
         sentences.append("No version with the bug was measured.")
-    elif only_fixed := [stage for topic, stage in stages.items() if topic in measured - with_bug]:
+    elif only_fixed := [stage for stage in stages if stage in measured - with_bug]:
         sentences.append(f"Not measured on a version with the bug: `--stage {','.join(only_fixed)}`.")
-    if missing := [stage for topic, stage in stages.items() if topic not in measured]:
+    if missing := [stage for stage in stages if stage not in measured]:
         sentences.append(f"Not measured: `--stage {','.join(missing)}`.")
     return sentences
 
@@ -152,4 +168,5 @@ def _list_misses(analysis: Analysis) -> list[str]:
     missed = _select(_list_results(analysis), Verdict.MISSED)
     if not missed:
         return []
-    return [f"A prediction was missed, but not falsified, for {_name(missed)}."]
+    in_words = {f"the {stage} stage": cells for stage, cells in missed.items()}
+    return [f"A prediction was missed, but not falsified, in {_name(in_words)}."]

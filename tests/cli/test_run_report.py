@@ -97,7 +97,7 @@ def test_a_run_of_the_article_says_what_it_reproduced(experiment, node, capfd, t
     assert main([*RUN, str(ROOT), "--results", str(tmp_path / "results"), *flags]) == EXIT_OK
     out, err = capfd.readouterr()
     text = " ".join((err if flags else out).split())
-    assert "with the fix were reproduced: the QoS class on v1.37.1. No version with the bug was measured" in text
+    assert "with the fix were reproduced: class on v1.37.1. No version with the bug was measured" in text
 
 
 def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experiment, node, capfd, tmp_path):

@@ -23,7 +23,7 @@ FIXED = "v1.37.1"
 FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
 ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
 WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
-WITHOUT_CPU = "the QoS class, the kernel's settings, the quota's answer and the eviction order"
+WITHOUT_CPU = "class, kernel, quota and eviction"
 OTHER_STAGES = "`--stage class,kernel,quota,eviction`"
 
 
@@ -73,7 +73,7 @@ def test_five_findings_on_different_versions_are_not_credited_to_one(reference):
     without_cpu = [reading for reading in measure(reference, AFFECTED) if reading.stage != "cpu"]
     only_cpu = measure(reference, "v1.36.5", stage="cpu")
     assert say(without_cpu + only_cpu) == [
-        f"All five findings of the article were reproduced: {WITHOUT_CPU} on v1.34.12; the share of CPU on v1.36.5."
+        f"All five findings of the article were reproduced: {WITHOUT_CPU} on v1.34.12; cpu on v1.36.5."
     ]
 
 
@@ -88,7 +88,7 @@ def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report
     text = html.unescape(report.render(*analyse(measure(reference, "v1.36.5", FIXED))))
     parts = [
         "All five findings of the article were reproduced on v1.36.5.",
-        "A prediction was missed, but not falsified, for the share of CPU on v1.36.5.",
+        "A prediction was missed, but not falsified, in the cpu stage on v1.36.5.",
         article.TITLE,
         "What happens",
     ]
@@ -98,7 +98,7 @@ def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report
 def test_a_falsified_finding_comes_first(reference):
     readings = change(measure(reference, AFFECTED, FIXED), AFFECTED, "cpu-starved", verdict=Verdict.FALSIFIED)
     assert say(readings) == [
-        "1 of the article's five findings was not reproduced: the share of CPU on v1.34.12.",
+        "1 of the article's five findings was not reproduced: cpu on v1.34.12.",
         f"Reproduced: {WITHOUT_CPU} on v1.34.12.",
         WITH_FIX,
     ]
@@ -107,28 +107,42 @@ def test_a_falsified_finding_comes_first(reference):
 @pytest.mark.parametrize(("label", "claim"), [(FIXED, "quota-fixed"), (AFFECTED, "quota-controls")])
 def test_a_falsified_fix_or_control_counts_too(reference, label, claim):
     readings = change(measure(reference, AFFECTED, FIXED), label, claim, verdict=Verdict.FALSIFIED)
-    assert say(readings)[0] == f"1 of the article's five findings was not reproduced: the quota's answer on {label}."
+    assert say(readings)[0] == f"1 of the article's five findings was not reproduced: quota on {label}."
 
 
 def test_an_unknown_finding(reference):
     readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", verdict=Verdict.UNKNOWN)
     assert say(readings) == [
         f"4 of the article's five findings were reproduced: {WITHOUT_CPU} on v1.34.12.",
-        "Unknown: the share of CPU on v1.34.12.",
+        "Unknown: cpu on v1.34.12.",
     ]
 
 
 def test_an_edited_claim_reproduces_nothing(reference):
     readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", claim_digest="edited")
-    assert say(readings)[1:] == ["Not judged, because the pods or claims have changed: the share of CPU on v1.34.12."]
+    assert say(readings)[1:] == ["Not judged, because the pods or claims have changed: cpu on v1.34.12."]
 
 
 def test_a_single_stage(reference):
     (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
     assert " ".join(list_sentences(analysis)) == (
-        "The one measured finding of the article was reproduced: the share of CPU on v1.34.12. "
-        f"Not measured: {OTHER_STAGES}."
+        f"The one measured finding of the article was reproduced: cpu on v1.34.12. Not measured: {OTHER_STAGES}."
     )
+
+
+def test_a_partial_run_lists_its_stages_once(reference):
+    stages = ("class", "kernel", "quota")
+    readings = [reading for reading in measure(reference, AFFECTED, FIXED) if reading.stage in stages]
+    assert say(readings) == [
+        "The 3 measured findings of the article were reproduced: class, kernel and quota on v1.34.12.",
+        "In the same stages, its results with the fix were reproduced on v1.37.1.",
+        "Not measured: `--stage cpu,eviction`.",
+    ]
+
+
+def test_other_stages_with_the_fix_are_named(reference):
+    readings = measure(reference, AFFECTED, stage="cpu") + measure(reference, FIXED, stage="class")
+    assert say(readings)[1] == "Its results with the fix were reproduced: class on v1.37.1."
 
 
 def test_only_a_fixed_version(reference):
@@ -162,8 +176,7 @@ def test_k3s_cells(reference):
 def test_the_reference_never_fills_a_gap(reference):
     (own, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
     assert describe_for_report(own).startswith(
-        "**The one measured finding of the article was reproduced: the share of CPU on v1.34.12.** "
-        f"Not measured: {OTHER_STAGES}."
+        f"**The one measured finding of the article was reproduced: cpu on v1.34.12.** Not measured: {OTHER_STAGES}."
     )
     assert [describe_for_report(other) for other in others] == [""]
 
