@@ -292,7 +292,7 @@ def _highlight(entry: Entry) -> str:
     text = protect(entry.text)
     if entry.tone == "bad":
         text = f"**{text}**"
-    if published := entry.format_published():
+    if published := entry.format_difference():
         text += f" (article: {protect(published)})"
     return text
 

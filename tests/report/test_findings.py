@@ -172,7 +172,7 @@ def cut_section(report, text, stage):
 
 
 @pytest.mark.parametrize("report", [summary, page])
-def test_every_published_value_stands_beside_ours_in_the_section_of_its_stage(readings, report):
+def test_every_published_value_stands_in_the_section_of_its_stage_only_if_it_differs(readings, report):
     for cell, points in article_values.load()[0].cells.items():
         analyses, selection = analyse([item for item in readings if article_values.find_cell(item.cell) == cell])
         text = report.render(analyses, selection)
@@ -186,7 +186,8 @@ def test_every_published_value_stands_beside_ours_in_the_section_of_its_stage(re
             entry = entries[key]
             texts = [value if isinstance(value, str) else entry.subject.template.format(value) for value in values]
             pattern = f"{re.escape(entry.text)}[^|()]{{0,24}}[(>]article: {re.escape(' to '.join(texts))}[)<]"
-            assert re.search(pattern, cut_section(report, text, key[0])), (cell.label, key)
+            is_marked = bool(re.search(pattern, cut_section(report, text, key[0])))
+            assert is_marked == (entry.text.split()[:1] != texts), (cell.label, key)
 
 
 def test_a_column_of_several_versions_has_the_range_of_the_articles_values(readings):

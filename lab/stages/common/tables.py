@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -16,6 +17,8 @@ Section = Literal["main", "details", "diagnostics"]
 """Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement."""
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
+_UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
+"""The units of published numbers, which are written without them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,6 +90,12 @@ class Entry:
         if numbers and self.subject:
             texts.append(_join_ends(numbers, self.subject.template, " to "))
         return " or ".join(dict.fromkeys(texts))
+
+    def format_difference(self) -> str:
+        """Format what was published, unless it is the entry's value."""
+        published = self.format_published()
+        value = _UNIT.sub("", self.text)
+        return "" if published == value else published
 
     def agrees_with(self, other: Entry) -> bool:
         """Return whether two versions have the same value, or measurements that differ only by noise."""
