@@ -15,6 +15,7 @@ from markupsafe import Markup
 from lab.core import markdown
 from lab.report import article, article_remarks, findings, grids, pictures, pivot, reproduction, runs, summary, versions
 from lab.report.analysis import Analysis, format_value
+from lab.report.evidence import quote_rankings
 from lab.report.frames import list_values
 from lab.report.selection import Selection, StageTable
 from lab.results.store import Attempt
@@ -82,6 +83,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
         pictures=pictures,
         grids=grids,
         pivot=pivot,
+        quote_rankings=quote_rankings,
         reproduction=reproduction,
         runs=runs,
         versions=versions,

@@ -10,7 +10,7 @@ from typing import TypeVar, get_args
 from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
-from lab.report import article_values
+from lab.report import article, article_values, evidence
 from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid, fits_page
 from lab.report.published import Points
@@ -40,7 +40,10 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
         if attempt.observation is None:
             continue
         points = article_values.get_points(attempt.cell) if has_same_pods else {}
-        for table in _list_tables(analysis, stage, attempt.observation):
+        stage_tables = _list_tables(analysis, stage, attempt.observation)
+        if stage == "class" and article.get_subject(analysis.claims):
+            stage_tables = [*stage_tables, evidence.build_gates_table(attempt)]
+        for table in stage_tables:
             if not attempt.is_complete and _has_no_result(table, attempt, analysis):
                 continue
             by_cell = tables.setdefault((table.section, table.index), {})

@@ -11,6 +11,7 @@ from lab.core.markdown import bullets, escape, escape_controls, paragraph, prote
 from lab.core.model import Cell, Verdict
 from lab.report import article, article_remarks, reproduction
 from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
+from lab.report.evidence import quote_rankings
 from lab.report.findings import FindingOutcome, list_findings
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
@@ -249,7 +250,9 @@ def _render_evidence(analysis: Analysis, level: str, *, with_charts: bool) -> li
         title = analysis.stages[name].title
         paragraphs += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
         grids = build_grids(analysis, name)
-        paragraphs += _render_grids(grids["main"])
+        paragraphs += _render_grids(grids["main"] + grids["explanation"])
+        for quotation in quote_rankings(analysis.group.comparisons[name]):
+            paragraphs += [paragraph(quotation.caption), f"```text\n{quotation.line}\n```"]
         if with_charts and name in list_charted_stages(analysis):
             paragraphs.append(f"![{title}]({name}.svg)")
         notes = list_notes(analysis, analysis.group.comparisons[name])

@@ -9,7 +9,7 @@ import pytest
 
 from lab.claims import history
 from lab.experiment import Experiment
-from lab.report import article_remarks, article_values, page, summary
+from lab.report import article_remarks, article_values, evidence, page, summary
 from lab.report.analysis import build_analyses
 from lab.report.findings import is_near, list_findings
 from lab.report.pivot import build_grids
@@ -202,3 +202,37 @@ def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measu
     assert text.count("last eviction") == section.count("last eviction") == 1
     assert "other nodes that share its cores" in section
     assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --provider local --parallel 1" in section
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_the_evidence_is_visible_beside_its_finding(readings, report):
+    text = report.render(*analyse(readings))
+    expected = {
+        "class": ["PodLevelResourcesFixKubeletQOSClass", "API server", "no such gate"],
+        "cpu": ["63 (burstable)", "1 (besteffort)"],
+        "eviction": ['ranked for eviction" pods=["lab/evict-be","lab/evict-ctl",', "18 of 18 repetitions"],
+    }
+    for stage, parts in expected.items():
+        visible, _, _ = cut_section(report, text, stage).partition("<details>")
+        assert [part for part in parts if part not in visible] == []
+
+
+def test_a_gate_that_was_not_recorded_is_not_off(readings, monkeypatch):
+    attempt = pick(readings, "class", "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false")
+    raw = {"gates-apiserver.txt": attempt.raw()["gates-apiserver.txt"]}
+    monkeypatch.setattr(type(attempt), "raw", lambda _: raw)
+    states = [entry.text for entry in evidence.build_gates_table(attempt).entries]
+    assert states == ["on", "off", "unknown", "unknown"]
+
+
+def test_weights_without_a_window_are_unknown(readings):
+    shares = replace(pick(readings, "cpu").observation, windows=())
+    (weights,) = [table for table in by_name["cpu"].tables(shares, {}) if "cpu.weight of" in table.index]
+    assert {entry.text for entry in weights.entries} == {"unknown"}
+
+
+def test_a_missing_ranking_is_not_counted(readings):
+    attempt = pick(readings, "eviction")
+    first, *others = attempt.observation.repetitions
+    observation = replace(attempt.observation, repetitions=(replace(first, first_ranking=None), *others))
+    assert "in 2 of 3 repetitions" in summary.render(*analyse([replace(attempt, observation=observation)]))

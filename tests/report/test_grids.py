@@ -89,8 +89,8 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
     columns = columns_of(find(readings), "cpu")
 
     assert columns["Requested"]["with resources: {}"] == "0.50 cores"
-    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.06 to 0.07 cores"
-    assert columns["Received\n1.37"]["with resources: {}"] == "0.62 cores"
+    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.061 to 0.075 cores"
+    assert columns["Received\n1.37"]["with resources: {}"] == "0.621 cores"
 
 
 def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):
@@ -154,7 +154,8 @@ def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result
     text = summary.render([find(readings)], select(readings, EXPERIMENT))
     visible = re.sub(r"<details>.*?</details>", "", text, flags=re.DOTALL)
 
-    assert not [name for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be") if name in text]
+    without_logs = re.sub(r"```text\n.*\n```", "", text)
+    assert not [name for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be") if name in without_logs]
     assert "(cpu.svg)" in visible
     assert "<summary>The same table for 1.37, fix off</summary>" in text
     assert visible.count("exceeded quota") == 1

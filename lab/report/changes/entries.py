@@ -92,9 +92,8 @@ def group_changes(changes: Iterable[Change]) -> list[ChangeEntry]:
     leaders: list[Change] = []
     consequences: dict[Hashable, list[Change]] = {}
     restatements: dict[Hashable, list[Change]] = {}
-    for member_changes in group_pairs(
-        ((change.member, change.quantity.reference), change) for change in changes
-    ).values():
+    by_member = group_pairs(((change.member, change.quantity.reference), change) for change in changes)
+    for member_changes in by_member.values():
         for change in member_changes:
             original = _find_original(change, member_changes)
             leader = _find_leader(original or change, member_changes)

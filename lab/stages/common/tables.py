@@ -13,8 +13,11 @@ Columns = Sequence[tuple[str, Any]]
 """The label and the observation of every cell in a figure."""
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value. ``bad-if-changed`` is bad only if a version without that tone has another value."""
-Section = Literal["main", "details", "diagnostics"]
-"""Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement."""
+Section = Literal["main", "explanation", "details", "diagnostics"]
+"""Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement.
+
+An explanation follows the main tables in the summary and on the page. The terminal and the plots leave it out.
+"""
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")

@@ -12,6 +12,7 @@ from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.tables import (
+    UNKNOWN,
     Columns,
     Entry,
     Labels,
@@ -30,13 +31,18 @@ from lab.stages.qos_class import choose_tone
 RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
 """Versions whose shares differ by at most the larger of these two are shown as one range."""
+WEIGHTS_CAPTION = (
+    "The weights while each pod competed with the neighbour. "
+    "The kernel divides the CPU between the QoS slices first, and then between the pods of a slice"
+)
 MARKERS = "oDs^v"
 
 
 def tables(shares: Shares, labels: Labels) -> list[Table]:
-    """Return the requested and the received CPU, the numbers behind them, and the conditions of the windows."""
+    """Return the requested and the received CPU, the weights and numbers behind them, and the conditions."""
     return [
         _compare_with_requests(shares, labels),
+        _list_weights(shares, labels),
         _list_exact_shares(shares, labels),
         Table.from_diagnostics(_summarize_windows(shares)),
     ]
@@ -98,6 +104,40 @@ def _find_first_valid(shares: Shares, pod: str) -> ValidWindow | None:
         if window and window.pod == pod:
             return window
     return None
+
+
+def _list_weights(shares: Shares, labels: Labels) -> Table:
+    entries = []
+    windows = [window for window in select_valid(shares) if window]
+    for name in shares.compare:
+        label = labels.get(name, name)
+        usages = [window.usage for window in windows if window.pod == name]
+        target_class = usages[0].target_class if usages else None
+        neighbour_class = usages[0].neighbour_class if usages else None
+        tone = _choose_tone(shares, name)
+        entries += [
+            Entry((label, "its slice"), _format_slice_weight(usages, target_class), tone=tone),
+            Entry((label, "the neighbour's slice"), _format_slice_weight(usages, neighbour_class)),
+            Entry((label, "its pod cgroup"), _format_weight(usages, "target-pod"), tone=tone),
+            Entry((label, "the neighbour's pod cgroup"), _format_weight(usages, "neighbour-pod")),
+        ]
+    return Table(("Pod", "cpu.weight of"), entries, "explanation", caption=WEIGHTS_CAPTION)
+
+
+def _format_slice_weight(usages: Sequence[WindowUsage], qos: str | None) -> str:
+    if qos is None:
+        return UNKNOWN
+    if qos == cgroups.GUARANTEED:
+        return "none: the pod competes with the slices"
+    name = qos.lower()
+    weight = _format_weight(usages, name)
+    return UNKNOWN if weight == UNKNOWN else f"{weight} ({name})"
+
+
+def _format_weight(usages: Sequence[WindowUsage], cgroup: str) -> str:
+    texts = [usage.weights.get(cgroup) for usage in usages]
+    weights = [float(text) for text in texts if text is not None]
+    return format_range(weights, "{:.0f}")
 
 
 def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
