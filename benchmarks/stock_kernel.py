@@ -38,20 +38,20 @@ def describe_outcome(run: Run) -> str:
 def run_on_both(disk: NodeImage, program: str, limit_mib: int) -> tuple[Run, Run]:
     """Return the runs on User-Mode Linux and on the stock kernel."""
     with ThreadPoolExecutor() as pool:
-        own = pool.submit(run_program, disk, program, limit_mib, is_stock=False)
+        user_mode = pool.submit(run_program, disk, program, limit_mib, is_stock=False)
         stock = pool.submit(run_program, disk, program, limit_mib, is_stock=True)
-    for name, future in {"user-mode": own, "stock": stock}.items():
+    for name, future in {"user-mode": user_mode, "stock": stock}.items():
         (disk.folder / f"{program}-{limit_mib}-{name}.log").write_text(future.result().console)
-    return own.result(), stock.result()
+    return user_mode.result(), stock.result()
 
 
-def compare(own: Run, stock: Run) -> tuple[list[str], bool]:
+def compare(user_mode: Run, stock: Run) -> tuple[list[str], bool]:
     """Return the cells of a row, and whether the runs agree."""
-    outcomes = [describe_outcome(own), describe_outcome(stock)]
+    outcomes = [describe_outcome(user_mode), describe_outcome(stock)]
     if NO_RESULT in outcomes:
         return [*outcomes, "-", "-"], False
-    own_peak, stock_peak = (int(run.results["peak_bytes"]) for run in (own, stock))
-    ratio = own_peak / stock_peak
+    user_mode_peak, stock_peak = (int(run.results["peak_bytes"]) for run in (user_mode, stock))
+    ratio = user_mode_peak / stock_peak
     agrees = outcomes[0] == outcomes[1] and abs(ratio - 1) <= TOLERANCE
     return [*outcomes, f"{stock_peak >> 20} MiB", f"{ratio:.2f}"], agrees
 

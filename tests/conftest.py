@@ -149,11 +149,11 @@ def artifacts(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="session")
 def cache(artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A cache with the user's image, kernel and binaries, but with a separate folder for nodes."""
-    own = tmp_path_factory.mktemp("cache")
+    test_cache = tmp_path_factory.mktemp("cache")
     for name in ("images", "kernels", "programs"):
         (USER_CACHE / name).mkdir(parents=True, exist_ok=True)
-        (own / name).symlink_to((USER_CACHE / name).resolve())
-    return own
+        (test_cache / name).symlink_to((USER_CACHE / name).resolve())
+    return test_cache
 
 
 @pytest.fixture(autouse=True)

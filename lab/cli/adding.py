@@ -95,16 +95,18 @@ def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment:
     return problems
 
 
-def _would_hide_current_reference(known: Sequence[Attempt], own: Sequence[Attempt], experiment: Experiment) -> bool:
+def _would_hide_current_reference(
+    known: Sequence[Attempt], user_attempts: Sequence[Attempt], experiment: Experiment
+) -> bool:
     """The user's results come before the reference, even if none of them fits the files."""
-    if not all(list_changes(attempt, experiment) for attempt in own):
+    if not all(list_changes(attempt, experiment) for attempt in user_attempts):
         return False
     return not all(list_changes(attempt, experiment) for attempt in choose(known, experiment).chosen)
 
 
 def _choose_own(attempts: Sequence[Attempt], experiment: Experiment) -> list[Attempt]:
-    own = [attempt for attempt in attempts if not attempt.is_reference]
-    return list(choose(own, experiment).chosen)
+    user_attempts = [attempt for attempt in attempts if not attempt.is_reference]
+    return list(choose(user_attempts, experiment).chosen)
 
 
 def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> None:

@@ -244,12 +244,12 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
             sizes.add(result.node_memory)
 
     def encode_pod(record: PodRecord) -> str:
-        own = record.as_json()
+        pod_document = record.as_json()
         diagnoses = diagnose(record, explainer) if record.incidents else []
-        own["problems"] = [diagnosis.as_json() for diagnosis in diagnoses]
+        pod_document["problems"] = [diagnosis.as_json() for diagnosis in diagnoses]
         if report and selection.is_named_pod(record):
-            own["live"] = asdict(report)
-        return merge_encoded(encode_json(own), documents[record.case])
+            pod_document["live"] = asdict(report)
+        return merge_encoded(encode_json(pod_document), documents[record.case])
 
     account = selection.finder.account
     # An entry that is no object, such as a chart, may contain the named workload.

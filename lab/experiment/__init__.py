@@ -482,8 +482,8 @@ def _load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
 
 
 def _list_template_mistakes(case: Case) -> list[str]:
-    own = {"requests": case.requests, "limits": case.limits}
-    return [*list_invalid_quantities(own), *list_invalid_quantities(case.pod_resources)]
+    container_resources = {"requests": case.requests, "limits": case.limits}
+    return [*list_invalid_quantities(container_resources), *list_invalid_quantities(case.pod_resources)]
 
 
 def _list_resize_warnings(steps: Sequence[Step]) -> list[str]:

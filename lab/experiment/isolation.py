@@ -40,8 +40,8 @@ def validate(experiment: Experiment) -> None:
 
 
 def _is_overridden(experiment: Experiment, template: str) -> bool:
-    own = experiment.folder / "manifests" / template
-    return own.is_file() and own.read_bytes() != (TEMPLATES / template).read_bytes()
+    override = experiment.folder / "manifests" / template
+    return override.is_file() and override.read_bytes() != (TEMPLATES / template).read_bytes()
 
 
 def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list[str]:

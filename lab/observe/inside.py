@@ -88,26 +88,26 @@ def parse_inside(text: str | None, file: str = INSIDE_FILE) -> list[Record]:
 
 def observe_inside(pod: ListedPod, records: Sequence[Record]) -> Inside:
     """Return an entry for every value that the pod's spec calls for."""
-    own = {}
+    by_kind_and_name = {}
     for record in records:
         if record.get("pod") == pod.name:
-            own[record["kind"], record["name"]] = record
+            by_kind_and_name[record["kind"], record["name"]] = record
 
     volumes = {}
     for name in list_memory_volumes(pod.spec):
-        volume = own.get(("volume", name))
+        volume = by_kind_and_name.get(("volume", name))
         volumes[name] = {"size_mib": _read_size(volume, "size"), "used_mib": _read_size(volume, "used")}
 
     env = {}
     for name, variables in list_variables(pod.spec).items():
-        seen = own.get(("container", name))
+        seen = by_kind_and_name.get(("container", name))
         env[name] = {variable: _read_variable(seen, variable) for variable in variables}
 
     writes = {}
     writers = list_writers(pod.spec)
     for container in pod.containers:
         if container.name in writers:
-            seen = own.get(("container", container.name))
+            seen = by_kind_and_name.get(("container", container.name))
             writes[container.name] = _read_write(pod, container, seen)
     return Inside(volumes=volumes, env=env, writes=writes)
 

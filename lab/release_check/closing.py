@@ -148,8 +148,10 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
     lines = []
     for job in {job.folder: job for job in jobs if job.purpose is not Purpose.REPETITION}.values():
         experiment = job.lab.experiment
-        own = [attempt for attempt in choose(job.lab.store.attempts(), experiment).chosen if not attempt.is_reference]
-        if explain_other_inputs(own, experiment):
+        user_attempts = [
+            attempt for attempt in choose(job.lab.store.attempts(), experiment).chosen if not attempt.is_reference
+        ]
+        if explain_other_inputs(user_attempts, experiment):
             lines.append(f"{name_experiment(job.folder)}: `lab summary {shlex.quote(str(job.folder))}` has the command")
     return lines
 

@@ -292,8 +292,8 @@ class DailyLoop(RuleBasedStateMachine):
                 assert stamps.setdefault(stage, stamp) == stamp, f"a table has two stamps:\n{table}"
                 shown.add((strip_distro(version), stage, run))
         reference = {json.loads(path.read_text())["run"] for path in self.results.glob("_reference/*/*/*/stamp.json")}
-        own = {(version, stage, run) for version, stage, run in shown if run not in reference}
-        assert own == {(*attempt.pair, attempt.run) for attempt in self.model.list_shown()}, self.printed
+        user_rows = {(version, stage, run) for version, stage, run in shown if run not in reference}
+        assert user_rows == {(*attempt.pair, attempt.run) for attempt in self.model.list_shown()}, self.printed
 
     def paste(self, commands):
         for command in commands:

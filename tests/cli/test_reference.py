@@ -80,9 +80,9 @@ def test_the_users_falsified_claims_come_first(clone, capfd, engine, started):
     measure("v1.34.12", engine=engine, started=started, refutes=True)
     measure("v1.37.1", engine=engine, started=started)
 
-    own, _, reference = lab(capfd, "summary").partition("Reference results")
-    assert "none falsified" not in own
-    assert "1.35" not in own
+    user_section, _, reference = lab(capfd, "summary").partition("Reference results")
+    assert "none falsified" not in user_section
+    assert "1.35" not in user_section
     assert "none falsified" in reference
     answer = lab(capfd, "diff", "1.34", "1.37", "--json")
     classes = [row["a"] for row in json.loads(answer)["values"] if row["pod"] == "emp-burstable"]
@@ -213,10 +213,10 @@ def test_a_copy_of_the_reference_is_not_the_users(clone, capfd):
 
 
 def test_a_users_run_in_the_references_folder_is_theirs(clone, capfd):
-    own = measure("v1.37.1", results="results/_reference")
+    user_attempt = measure("v1.37.1", results="results/_reference")
     assert list_owners(capfd) == {(True, False), (False, True)}
 
-    (own.path / "raw/pods.json").write_text("{}")
+    (user_attempt.path / "raw/pods.json").write_text("{}")
     assert "changed since it was stored" in lab(capfd, "summary", code=EXIT_RESULTS)
 
 

@@ -447,8 +447,8 @@ def cluster(run, tmp_path, monkeypatch):
 def live(name, spec=SPEC, *, owner=None, stored=None, namespace="n", labels=None):
     metadata = {"name": name, "namespace": namespace, "uid": name, "labels": labels or {}}
     if owner:
-        kind, _, own = owner.partition("/")
-        metadata["ownerReferences"] = [{"kind": kind, "name": own, "uid": own, "controller": True}]
+        kind, _, owner_name = owner.partition("/")
+        metadata["ownerReferences"] = [{"kind": kind, "name": owner_name, "uid": owner_name, "controller": True}]
     if stored:
         return {"metadata": metadata, "spec": spec, "status": {"qosClass": stored}}
     return {"metadata": metadata, "spec": {"template": {"spec": spec}}}

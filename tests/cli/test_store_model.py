@@ -173,11 +173,11 @@ class Team(RuleBasedStateMachine):
     def store_as_old_release(self, origin):
         """Store an attempt that came with the lab and one of the user, both under plain numbers."""
         _, shipped = self.run(origin, VERSIONS[0], "none", 1, "--results", self.root / "fresh")
-        _, own = self.run(origin, VERSIONS[1], "kvm", 3, "--results", self.root / "fresh")
+        _, user_attempt = self.run(origin, VERSIONS[1], "kvm", 3, "--results", self.root / "fresh")
         for attempt, run in zip(Store(self.root / "fresh").attempts(), (SHIPPED_RUN, "mine"), strict=True):
             path = Store(self.root / "old").adopt(attempt, run).path
             path.rename(path.with_name("0001"))
-        return {replace(shipped, is_reference=True), own}
+        return {replace(shipped, is_reference=True), user_attempt}
 
     @rule(person=people, version=versions, engine=engines, reps=repetitions)
     def measure(self, person, version, engine, reps):
@@ -293,8 +293,8 @@ class Team(RuleBasedStateMachine):
         for report in (page, folder / "results/summary.md"):
             text = report.read_text()
             assert find_serials(text) == marks.keys()
-            own, _, _ = text.partition("Reference results that come with the lab")
-            assert find_serials(own) == {serial for serial, is_reference in marks.items() if not is_reference}
+            user_section, _, _ = text.partition("Reference results that come with the lab")
+            assert find_serials(user_section) == {serial for serial, is_reference in marks.items() if not is_reference}
 
     def check_export(self, folder, marks):
         assert self.lab("export", self.root / "all.csv", "--experiment", folder)[0] == EXIT_OK
@@ -328,15 +328,15 @@ class Team(RuleBasedStateMachine):
         """`make experiments` puts the user's own attempt beside the most comparable one of the earlier version."""
         old, new = VERSIONS
         wanted = (3, read_request(folder))
-        own = [attempt for attempt in measured if (attempt.engine, attempt.version) == ("none", new)]
-        own = [attempt for attempt in own if attempt.inputs == wanted and not attempt.is_reference]
+        user_attempts = [attempt for attempt in measured if (attempt.engine, attempt.version) == ("none", new)]
+        user_attempts = [attempt for attempt in user_attempts if attempt.inputs == wanted and not attempt.is_reference]
         with contextlib.chdir(folder):
             (job,), _ = plan_jobs([new], plan_run)
             (comparison,) = compare_claims(job)
             now = read_serials(comparison.now)
             before = read_serials(comparison.before)
-        assert now == {attempt.serial for attempt in own}
-        earlier = [attempt for attempt in shown if own and attempt.version == old]
+        assert now == {attempt.serial for attempt in user_attempts}
+        earlier = [attempt for attempt in shown if user_attempts and attempt.version == old]
         earlier.sort(
             key=lambda attempt: (attempt.inputs != wanted, (attempt.inputs, attempt.engine) != (wanted, "none"))
         )

@@ -163,7 +163,7 @@ def planned(monkeypatch):
 
 @pytest.mark.parametrize(("cpus", "plan"), [((4, 4), (None, 8)), ((4, 4, 1), ([["a-1"], ["a-2"], ["a-3"]], 4))])
 def test_only_pods_that_do_not_fit_at_once_take_turns(try_files, planned, cpus, plan):
-    try_files(*(write_pod("a", own) for own in cpus))
+    try_files(*(write_pod("a", cpu) for cpu in cpus))
     assert planned == [plan]
 
 

@@ -119,10 +119,10 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
     assert len(set(percentages)) == 4, "the test cannot tell the droplets from the reference"
 
     verdicts = json.loads(lab("summary", "--html", "page.html", "--junit", "claims.xml", "--json"))
-    own = [verdict for verdict in verdicts if not verdict["reference"]]
-    assert verdicts[: len(own)] == own
-    runs = {(verdict["cell"], verdict["stage"]): verdict["run"] for verdict in own}
-    assert [place for place, run in runs.items() if run != own[0]["run"]] == [(LABELS[1], "cpu")]
+    user_verdicts = [verdict for verdict in verdicts if not verdict["reference"]]
+    assert verdicts[: len(user_verdicts)] == user_verdicts
+    runs = {(verdict["cell"], verdict["stage"]): verdict["run"] for verdict in user_verdicts}
+    assert [place for place, run in runs.items() if run != user_verdicts[0]["run"]] == [(LABELS[1], "cpu")]
 
     pages = [(clone / name).read_text() for name in ("results/summary.md", "page.html")]
     for text in pages:

@@ -32,10 +32,10 @@ class Shape:
 def _pod(*resources: Mapping[str, Any] | None, **more: Any) -> dict[str, Any]:
     """A spec with one container for each of ``resources`` (None: without the key); ``more`` are keys of the spec."""
     containers = []
-    for index, own in enumerate(resources):
+    for index, block in enumerate(resources):
         container: dict[str, Any] = {"name": f"c{index}"}
-        if own is not None:
-            container["resources"] = own
+        if block is not None:
+            container["resources"] = block
         containers.append(container)
     return {**more, "containers": containers}
 

@@ -206,8 +206,8 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
         keys = draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))
         return {key: both(0, 0) for key in keys}
     if shape == "huge pages":
-        own = {"cpu": both(cpu, memory)["cpu"]} if draw(st.booleans()) else {}
-        return {"limits": {HUGE: draw(st.sampled_from(["40Mi", 40 * MI])), **own}}
+        cpu_limit = {"cpu": both(cpu, memory)["cpu"]} if draw(st.booleans()) else {}
+        return {"limits": {HUGE: draw(st.sampled_from(["40Mi", 40 * MI])), **cpu_limit}}
     return {"requests": both(cpu, memory), "limits": {resource: both(cpu, memory)[resource]}}
 
 

@@ -94,8 +94,8 @@ def test_a_node_that_stays_unready_quotes_the_last_error_of_the_kubelet():
     ],
 )
 def test_a_pod_is_foreign_if_it_is_active_and_not_of_the_experiment(pod, is_foreign):
-    own = json.loads(load("v1.37.1", "eviction")["1-pods-before.json"])["items"]
-    assert len(node_check.find_foreign_pods([*own, pod], EXPERIMENT.list_object_names())) == is_foreign
+    lab_pods = json.loads(load("v1.37.1", "eviction")["1-pods-before.json"])["items"]
+    assert len(node_check.find_foreign_pods([*lab_pods, pod], EXPERIMENT.list_object_names())) == is_foreign
 
 
 def make_check(*, free_mib=4000):
@@ -197,6 +197,8 @@ def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
 
 def find_scheduler(node):
     """Return the process ID of this node's scheduler. Other tests' control planes can be children of pytest too."""
-    own = processes._find_pids(node.folder)
-    (scheduler,) = (child for child in psutil.Process().children() if child.pid in own and "scheduler" in child.name())
+    node_pids = processes._find_pids(node.folder)
+    (scheduler,) = (
+        child for child in psutil.Process().children() if child.pid in node_pids and "scheduler" in child.name()
+    )
     return scheduler.pid

@@ -33,7 +33,7 @@ def write_credentials(folder):
 
 
 @pytest.fixture
-def own(tmp_path):
+def credentials(tmp_path):
     return write_credentials(tmp_path / "own")
 
 
@@ -43,9 +43,9 @@ def other(tmp_path):
 
 
 @pytest.fixture
-def url(own):
+def url(credentials):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(own / "apiserver.crt", own / "apiserver.key")
+    context.load_cert_chain(credentials / "apiserver.crt", credentials / "apiserver.key")
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
@@ -53,17 +53,17 @@ def url(own):
         server.shutdown()
 
 
-def test_the_api_server_of_another_cluster_is_refused(url, own, other):
-    with Api(url, own) as api:
+def test_the_api_server_of_another_cluster_is_refused(url, credentials, other):
+    with Api(url, credentials) as api:
         assert api.get("readyz") == "ok"
     with Api(url, other) as api, pytest.raises(CommandError, match="CERTIFICATE_VERIFY_FAILED"):
         api.get("readyz")
 
 
-def test_the_kubelet_of_another_cluster_is_refused(url, own, other, monkeypatch):
+def test_the_kubelet_of_another_cluster_is_refused(url, credentials, other, monkeypatch):
     require_program("curl")
     monkeypatch.setenv("no_proxy", "*")
     monkeypatch.setattr(readback, "KUBELET_URL", url)
-    assert readback.query_kubelet(LocalHost(), str(own), "healthz") == "ok\n"
+    assert readback.query_kubelet(LocalHost(), str(credentials), "healthz") == "ok\n"
     with pytest.raises(CommandError, match="certificate"):
         readback.query_kubelet(LocalHost(), str(other), "healthz")

@@ -69,14 +69,14 @@ def test_the_downward_api_gives_the_name_with_the_ordinal(load, kind, fields, na
 
 @pytest.mark.parametrize(("kind", "job"), [("Job", "db"), ("CronJob", "db-29000000")])
 def test_an_indexed_job_gives_index_0(load, kind, job):
-    own = [{"name": "JOB_COMPLETION_INDEX", "value": "7"}]
-    containers = {"containers": [{"name": "main", "env": own}], "initContainers": [{"name": "first"}]}
+    written_env = [{"name": "JOB_COMPLETION_INDEX", "value": "7"}]
+    containers = {"containers": [{"name": "main", "env": written_env}], "initContainers": [{"name": "first"}]}
     pod = build_pod(load(kind, containers, completionMode="Indexed", backoffLimitPerIndex=0))
 
     assert pod["metadata"]["labels"] == {"app": "db", "job-name": job, "batch.kubernetes.io/job-name": job, INDEX: "0"}
     assert pod["metadata"]["annotations"] == {INDEX: "0", "batch.kubernetes.io/job-index-failure-count": "0"}
     assert pod["spec"]["hostname"] == f"{job}-0"
-    assert pod["spec"]["containers"][0]["env"] == own
+    assert pod["spec"]["containers"][0]["env"] == written_env
     assert pod["spec"]["initContainers"][0]["env"] == [
         {"name": "JOB_COMPLETION_INDEX", "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX}']"}}}
     ]

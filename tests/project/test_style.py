@@ -60,3 +60,26 @@ def test_a_line_does_one_thing(folder):
         if found := find_faults(path.read_text()):
             faults[path.relative_to(ROOT).as_posix()] = found
     assert faults == {}
+
+
+def find_vague_names(source):
+    """Return the lines with a variable, parameter or field whose name says whose it is, but not what it holds."""
+    lines = set()
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Name(id="own") | ast.arg(arg="own") | ast.Attribute(attr="own"):
+                lines.add(node.lineno)
+    return sorted(lines)
+
+
+@pytest.mark.parametrize("source", ["own = 1", "[1 for own in a]", "def f(own): pass", "self.own = 1"])
+def test_a_vague_name_is_recognized(source):
+    assert find_vague_names(source) == [1]
+
+
+@pytest.mark.parametrize("folder", ["lab", "benchmarks", "tests"])
+def test_a_variable_is_named_after_its_content(folder):
+    places = []
+    for path in find_files(ROOT / folder, "**/*.py"):
+        places += [f"{path.relative_to(ROOT)}:{line}" for line in find_vague_names(path.read_text())]
+    assert places == []

@@ -95,8 +95,10 @@ def read_with_its_own_release(clone):
 
 
 def select_own(judgements):
-    own = [judgement for judgement in judgements if judgement["run"] == RUN and not judgement.get("reference")]
-    return sorted((judgement["cell"], judgement["claim"], judgement["outcome"]) for judgement in own)
+    user_judgements = [
+        judgement for judgement in judgements if judgement["run"] == RUN and not judgement.get("reference")
+    ]
+    return sorted((judgement["cell"], judgement["claim"], judgement["outcome"]) for judgement in user_judgements)
 
 
 def upgrade(clone):
@@ -108,7 +110,7 @@ def upgrade(clone):
 @pytest.mark.matrix(f"{NEWEST}-committed")
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
 def test_the_documented_steps_keep_a_run(clone, use, capfd):
-    own = store_full_run(clone)
+    user_attempts = store_full_run(clone)
     before = select_own(read_with_its_own_release(clone))
     run_shell(use, clone)
     removed = list(clone.glob("results/upstream-v1.36.5/cpu/0*"))
@@ -120,7 +122,7 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     assert before
     assert select_own(read_verdicts(clone, capfd)) == before
     stored = {attempt.place for attempt in Store(clone / "results").attempts()}
-    assert stored == {attempt.place for attempt in [*own, *bundled_results.list_attempts()]}
+    assert stored == {attempt.place for attempt in [*user_attempts, *bundled_results.list_attempts()]}
     assert main(["summary", "--check", str(clone)]) == 0
     assert " ".join(capfd.readouterr().err.split()).count("it has none of the files of an attempt") == len(removed)
 
@@ -132,10 +134,10 @@ def read_files(folder):
 def measure_instead_of_the_shipped(results):
     """Empty the folder, and store an attempt under the name of a shipped one. Most of their files are equal."""
     shipped = Store(results).attempts()[0]
-    own = Store(results.with_name("new")).adopt(replace(shipped, is_reference=False), RUN)
+    user_attempt = Store(results.with_name("new")).adopt(replace(shipped, is_reference=False), RUN)
     shutil.rmtree(results)
     results.with_name("new").rename(results)
-    return (results / own.place).rename(results / shipped.place)
+    return (results / user_attempt.place).rename(results / shipped.place)
 
 
 @pytest.mark.exhaustive
@@ -153,8 +155,8 @@ def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
     upgrade(clone)
 
     for results, files in zip(folders, attempts, strict=True):
-        own = [attempt for attempt in Store(results).attempts() if not attempt.is_reference]
-        assert [read_files(attempt.path) for attempt in own] == [files]
+        user_attempts = [attempt for attempt in Store(results).attempts() if not attempt.is_reference]
+        assert [read_files(attempt.path) for attempt in user_attempts] == [files]
     for name in (*added, *EDITED):
         assert (clone / name).read_text().startswith("# Mine\n")
     assert not run_shell("git diff --name-only '@{upstream}' -- '*/_reference/*'", clone)

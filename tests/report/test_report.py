@@ -172,11 +172,11 @@ def render_all(report, *attempts: Reading, heading: str = "") -> str:
 def test_the_newest_environment_comes_first_although_it_has_fewer_versions(report):
     newest = attempt(AFTER, "class", environment=DROPLET, **LATER)
     text = render_all(report, attempt(BEFORE, "class"), attempt(AFTER, "class"), newest)
-    own, _, others = text.rpartition("Other results")
+    first_section, _, others = text.rpartition("Other results")
 
-    assert "18 December 2026 on digitalocean nodes" in own
-    assert "local nodes" not in own
-    assert BEFORE not in own
+    assert "18 December 2026 on digitalocean nodes" in first_section
+    assert "local nodes" not in first_section
+    assert BEFORE not in first_section
     visible = others.partition("<details")[0]
     assert "17 December 2026 on local nodes" in visible
     assert "BestEffort" in visible

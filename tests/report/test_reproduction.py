@@ -174,8 +174,8 @@ def test_k3s_cells(reference):
 
 
 def test_the_reference_never_fills_a_gap(reference):
-    (own, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
-    assert describe_for_report(own).startswith(
+    (user_analysis, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
+    assert describe_for_report(user_analysis).startswith(
         f"**The one measured finding of the article was reproduced: cpu on v1.34.12.** Not measured: {OTHER_STAGES}."
     )
     assert [describe_for_report(other) for other in others] == [""]

@@ -30,34 +30,34 @@ def list_chosen(lab):
 
 def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
     older = measure(lab, day=1)
-    own = measure(lab, day=2)
+    user_attempt = measure(lab, day=2)
     imported = measure(lab, day=3, is_reference=True)
-    copied = lab.store.adopt(replace(own, started="2026-01-04T00:00:00+00:00"), SHIPPED_RUN)
+    copied = lab.store.adopt(replace(user_attempt, started="2026-01-04T00:00:00+00:00"), SHIPPED_RUN)
     shipped = ship(lab, day=5)
     invalid = measure(lab, day=6, exclusions=["dirty"])
 
     choice = choose(lab.store.attempts(), lab.experiment)
 
-    assert (choice.chosen, choice.invalid, choice.set_aside) == ((own,), (invalid,), ())
+    assert (choice.chosen, choice.invalid, choice.set_aside) == ((user_attempt,), (invalid,), ())
     assert choice.replaced == (older, shipped, copied, imported)
 
 
 def test_the_reference_fills_what_the_user_has_not_measured_validly(lab):
     shipped = ship(lab, OLD, day=2)
     measure(lab, OLD, day=3, exclusions=["dirty"])
-    own = measure(lab, day=1)
+    user_attempt = measure(lab, day=1)
 
-    assert list_chosen(lab) == [own, shipped]
+    assert list_chosen(lab) == [user_attempt, shipped]
 
 
 def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, make_lab):  # noqa: F811
     beside = ship(lab, OLD)
     elsewhere = ship(make_lab(facts=LOCAL | {"provider": "host"}), OLD)
-    own = measure(lab, inputs=ONE_REPETITION)
+    user_attempt = measure(lab, inputs=ONE_REPETITION)
 
     choice = choose(lab.store.attempts(), lab.experiment)
 
-    assert choice.chosen == (own, elsewhere)
+    assert choice.chosen == (user_attempt, elsewhere)
     assert choice.set_aside == ((beside, ("param/repetitions",)),)
 
 
@@ -66,8 +66,8 @@ def test_edited_files_set_the_reference_aside_once_the_user_has_results(lab, mak
     edited = make_lab(EDITED_WEB, facts=LOCAL | {"provider": "host"})
     assert list_chosen(edited) == [shipped]
 
-    own = measure(edited)
-    assert list_chosen(edited) == [own]
+    user_attempt = measure(edited)
+    assert list_chosen(edited) == [user_attempt]
 
 
 def test_a_copy_of_an_old_reference_does_not_conflict_with_the_current_one(lab):

@@ -363,8 +363,8 @@ def test_every_documented_shape_has_the_class_of_its_column(server):
             name = f"shapes-{len(namespaces)}"
             namespaces[key] = name
             server.make_namespace(name)
-            for number, own in enumerate(shape.limit_ranges):
-                body = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": f"l{number}"}, **own}
+            for number, range_fields in enumerate(shape.limit_ranges):
+                body = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": f"l{number}"}, **range_fields}
                 server.make(f"/api/v1/namespaces/{name}/limitranges", body)
         status, answer = server.dry_run(namespaces[key], manifest(with_images(shape.spec)))
         if status != 201:

@@ -16,7 +16,7 @@ GI = 2**30
 
 
 def pod(*resources, init=(), **more):
-    spec = {"containers": [{"name": f"c{index}", "resources": own} for index, own in enumerate(resources)], **more}
+    spec = {"containers": [{"name": f"c{index}", "resources": block} for index, block in enumerate(resources)], **more}
     return {**spec, "initContainers": list(init)} if init else spec
 
 
@@ -37,9 +37,9 @@ def container_range(**keys):
 
 @pytest.mark.parametrize("pod_level", list(PodLevelDefaults))
 def test_missing_requests_default_to_limits_in_every_kind_of_container(pod_level):
-    own = {"limits": {"cpu": "1", "memory": "1Gi", "example.com/gpu": "1"}, "requests": {"cpu": "0"}}
+    resources = {"limits": {"cpu": "1", "memory": "1Gi", "example.com/gpu": "1"}, "requests": {"cpu": "0"}}
     expected = req({"cpu": 0, "memory": GI, "example.com/gpu": 1}, {"cpu": 1, "memory": GI, "example.com/gpu": 1})
-    defaulted = apply_defaults(pod(own, init=[{"resources": own}]), pod_level)
+    defaulted = apply_defaults(pod(resources, init=[{"resources": resources}]), pod_level)
     assert defaulted.containers == defaulted.init_containers == (expected,)
 
 
@@ -163,8 +163,8 @@ def test_huge_pages_with_a_pod_level_request_get_no_limit_from_the_sum_at_first(
     [(AT_DECODING, 2), (AT_CREATE, 3)],
 )
 def test_rounding_before_or_after_the_sum(pod_level, request_milli):
-    own = {"requests": {"cpu": "0.4m"}}
-    defaulted = apply_defaults(pod(own, own, own, resources={"limits": {"cpu": "1"}}), pod_level)
+    resources = {"requests": {"cpu": "0.4m"}}
+    defaulted = apply_defaults(pod(resources, resources, resources, resources={"limits": {"cpu": "1"}}), pod_level)
     assert defaulted.block == req({"cpu": Fraction(request_milli, 1000)}, {"cpu": 1})
     assert defaulted.containers[0] == req({"cpu": Fraction(1, 1000)})
 
@@ -212,8 +212,8 @@ def test_limits_of_type_pod_set_no_defaults():
 def test_first_limit_range_wins():
     first = container_range(default={"cpu": "1"})
     second = container_range(default={"cpu": "2", "memory": "1Gi"})
-    (own,) = apply_defaults(pod({}), DROPPED, [first, second]).containers
-    assert own == req({"cpu": 1, "memory": GI}, {"cpu": 1, "memory": GI})
+    (container,) = apply_defaults(pod({}), DROPPED, [first, second]).containers
+    assert container == req({"cpu": 1, "memory": GI}, {"cpu": 1, "memory": GI})
 
 
 def test_resources_are_parsed():

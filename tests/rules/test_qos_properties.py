@@ -68,8 +68,8 @@ def test_empty_resources_of_a_container_are_harmless(drawn, data):
 
 @given(pods())
 def test_ephemeral_containers_never_matter(drawn):
-    own = {"limits": {"cpu": "1", "memory": "1Gi"}}
-    spec = {**drawn.spec, "ephemeralContainers": [{"name": "e"}, {"name": "f", "resources": own}]}
+    resources = {"limits": {"cpu": "1", "memory": "1Gi"}}
+    spec = {**drawn.spec, "ephemeralContainers": [{"name": "e"}, {"name": "f", "resources": resources}]}
     assert every_class(spec, ranges_of(drawn)) == every_class(drawn.spec, ranges_of(drawn))
 
 
@@ -109,9 +109,9 @@ def test_spelling_of_quantities_never_matters(drawn):
 def test_non_qos_resources_never_matter_without_a_pod_level_block(drawn):
     spec = {key: value for key, value in drawn.spec.items() if key != "resources"}
     first, *others = spec["containers"]
-    own = dict(first.get("resources") or {})
-    own["limits"] = {**(own.get("limits") or {}), "example.com/gadget": "1", "ephemeral-storage": "1Gi"}
-    more = {**spec, "containers": [{**first, "resources": own}, *others]}
+    resources = dict(first.get("resources") or {})
+    resources["limits"] = {**(resources.get("limits") or {}), "example.com/gadget": "1", "ephemeral-storage": "1Gi"}
+    more = {**spec, "containers": [{**first, "resources": resources}, *others]}
     assert every_class(more) == every_class(spec)
 
 
@@ -126,14 +126,14 @@ def written(defaulted):
     def format_amounts(amounts):
         return {name: format_quantity(Fraction(amount)) for name, amount in amounts.items()}
 
-    def texts(own):
-        return {"requests": format_amounts(own.requests), "limits": format_amounts(own.limits)}
+    def texts(requirements):
+        return {"requests": format_amounts(requirements.requests), "limits": format_amounts(requirements.limits)}
 
-    init = [{"resources": texts(own)} for own in defaulted.init_containers]
+    init = [{"resources": texts(requirements)} for requirements in defaulted.init_containers]
     for index in defaulted.sidecars:
         init[index]["restartPolicy"] = "Always"
     return {
-        "containers": [{"resources": texts(own)} for own in defaulted.containers],
+        "containers": [{"resources": texts(requirements)} for requirements in defaulted.containers],
         "initContainers": init,
         "resources": None if defaulted.block is None else texts(defaulted.block),
     }

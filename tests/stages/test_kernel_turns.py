@@ -90,8 +90,11 @@ def split_capture():
     raw = {name: text for name, text in CAPTURE.items() if name not in ("pods.json", "cgroups.jsonl")}
     for number, (half, names) in enumerate(zip(halves, turns, strict=True), start=1):
         lines = CAPTURE["cgroups.jsonl"].splitlines(keepends=True)
-        own = [line for line in lines if json.loads(line).get("pod", "") in ("", *names)]
-        raw |= {f"turn-{number}-pods.json": json.dumps({"items": half}), f"turn-{number}-cgroups.jsonl": "".join(own)}
+        turn_lines = [line for line in lines if json.loads(line).get("pod", "") in ("", *names)]
+        raw |= {
+            f"turn-{number}-pods.json": json.dumps({"items": half}),
+            f"turn-{number}-cgroups.jsonl": "".join(turn_lines),
+        }
     return raw | {TURNS_FILE: json.dumps(turns)}
 
 

@@ -336,11 +336,11 @@ FILES = {
 
 
 def test_pod_cgroups_reads_every_level_and_process_in_the_parsers_format(scripts, tree, capsys, monkeypatch):
-    own = os.getpid()
+    test_pid = os.getpid()
     tree("kubepods.slice", **{**FILES, "cpu_weight": "79"})
     tree("kubepods.slice/kubepods-burstable.slice", **FILES)
     tree(BURSTABLE, **FILES, cgroup_procs="")
-    tree(f"{BURSTABLE}/cri-containerd-a.scope", cpu_weight="17", cgroup_procs=f"{own}\n{NO_PROCESS}")
+    tree(f"{BURSTABLE}/cri-containerd-a.scope", cpu_weight="17", cgroup_procs=f"{test_pid}\n{NO_PROCESS}")
     monkeypatch.setattr(sys, "argv", ["pod_cgroups.py", f"there={UID}", "gone=11111111-0000"])
 
     assert scripts.pod_cgroups.main() == 0
@@ -363,7 +363,7 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_parsers_format(scripts
         ("gone", "11111111-0000")
     ]
     alive, ended = filter_by_kind(records, "process")
-    assert (alive["pid"], alive["comm"]) == (own, Path(f"/proc/{own}/comm").read_text().strip())
+    assert (alive["pid"], alive["comm"]) == (test_pid, Path(f"/proc/{test_pid}/comm").read_text().strip())
     assert -1000 <= int(alive["oom_score_adj"]) <= 1000
     assert (ended["comm"], ended["cgroup"], ended["oom_score_adj"], ended["oom_score"]) == (None, None, None, None)
 

@@ -52,13 +52,13 @@ def find_busiest(seconds: float = 1.0) -> BusyProcess | None:
     """Watch the processes that share this one's CPUs, except its own. A container hides those of its host."""
     import psutil
 
-    own = {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))}
+    lab_pids = {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))}
     before_s, _ = _read_processes()
     time.sleep(seconds)
     after_s, names = _read_processes()
     for pid, cpu_s in (after_s - before_s).most_common():
         cores = cpu_s / seconds
-        if cores >= LEAST_NAMED_CORES and pid not in own and _shares_cpus(pid):
+        if cores >= LEAST_NAMED_CORES and pid not in lab_pids and _shares_cpus(pid):
             return BusyProcess(names[pid], pid, cores)
     return None
 

@@ -94,7 +94,9 @@ def kill_children(folder: Path) -> None:
 def is_logging_to(folder: Path, log: Path) -> bool:
     """Report whether the process of a node that writes to ``log`` still runs."""
     files = _read_all(_find_pids(folder), "open_files")
-    return any(file.fd == 1 and Path(file.path) == log.resolve() for own in files.values() for file in own)
+    return any(
+        file.fd == 1 and Path(file.path) == log.resolve() for open_files in files.values() for file in open_files
+    )
 
 
 def is_any_stopped(folder: Path) -> bool:
@@ -125,7 +127,7 @@ def _read_all(pids: Iterable[int], attribute: str) -> dict[int, Any]:
 def read_group_cpu_s(leader: int) -> float:
     """Return the CPU seconds used by a process group, including reaped children."""
     times = _read_all(list_group(leader), "cpu_times").values()
-    return float(sum(own.user + own.system + own.children_user + own.children_system for own in times))
+    return float(sum(spent.user + spent.system + spent.children_user + spent.children_system for spent in times))
 
 
 class SchedulerClock:

@@ -79,9 +79,9 @@ def explain_differences(setup: NodeSetup, main: NodeSetup) -> list[str]:
     """Return a sentence for every part of the setup of some nodes that differs from that of the ``main`` ones."""
     sentences = []
     for name in list_differing(setup, main):
-        own = f"{SUBJECTS[name]} {get_text(setup, name)}"
+        description = f"{SUBJECTS[name]} {get_text(setup, name)}"
         other = f"{SUBJECTS[name]} {get_text(main, name)}"
-        sentences.append(f"For these, {own}; for the others, {other}.")
+        sentences.append(f"For these, {description}; for the others, {other}.")
     return sentences
 
 

@@ -100,9 +100,9 @@ class Definitions:
             return tuple(candidates)
         written = [entry for entry in candidates if not all(is_export(copy.value) for copy in entry.copies)]
         nearest = _select_nearest(candidates, resource)
-        own = _select_nearest(written, resource)
-        is_replaced = any(entry in nearest and entry.serves(resource.value) for entry in own)
-        return tuple(own if is_replaced else dict.fromkeys([*own, *nearest]))
+        nearest_written = _select_nearest(written, resource)
+        is_replaced = any(entry in nearest and entry.serves(resource.value) for entry in nearest_written)
+        return tuple(nearest_written if is_replaced else dict.fromkeys([*nearest_written, *nearest]))
 
 
 def _select_nearest(definitions: Sequence[Definition], resource: ObjectPart) -> list[Definition]:

@@ -68,7 +68,7 @@ class Discovery:
 
     def list_versions(self, group: str, kind: str) -> list[str]:
         """Return the API versions that serve a kind of Kubernetes: in its group, or else where it has moved."""
-        served = [version for version, own in self._resources if own == kind]
+        served = [version for version, served_kind in self._resources if served_kind == kind]
         return [version for version in served if version.rpartition("/")[0] == group] or served
 
     def find(self, api_version: str, kind: str) -> Resource | None:

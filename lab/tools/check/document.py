@@ -39,7 +39,7 @@ def build_document(verdict: CheckVerdict) -> JSON:
         "coverage": {"objects": coverage.total, "compared": coverage.compared},
         "entries": entries,
         "not_judged": [_describe_gap(part, verdict) for part in verdict.unjudged],
-        "not_compared": [_describe_one_sided(own) for own in objects if len(own.answers) < len(verdict.versions)],
+        "not_compared": [_describe_one_sided(obj) for obj in objects if len(obj.answers) < len(verdict.versions)],
         "objects": list(map(_describe_answers, objects)),
         "pods": [_describe_answers(result) for result in judged if not result.is_object],
     }

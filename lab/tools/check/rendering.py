@@ -25,12 +25,14 @@ def render_charts(source: InputParts, discovery: Discovery) -> list[ChartRenderi
     """
     written = list_definitions(source.parts)
     by_chart = _render(source.charts, source.selection, discovery, written)
-    rendered = [(folder, list_definitions(own[0].parts)) for folder, own in by_chart.items()]
+    rendered = [(folder, list_definitions(chart_renderings[0].parts)) for folder, chart_renderings in by_chart.items()]
     for chart in source.charts:
-        foreign = [entry for folder, own in rendered if folder != chart.folder for entry in own]
+        foreign = [
+            entry for folder, chart_definitions in rendered if folder != chart.folder for entry in chart_definitions
+        ]
         if foreign and _may_ask_for(chart, foreign):
             by_chart |= _render([chart], source.selection, discovery, [*written, *foreign])
-    return [rendering for own in by_chart.values() for rendering in own]
+    return [rendering for chart_renderings in by_chart.values() for rendering in chart_renderings]
 
 
 def _may_ask_for(chart: ChartInput, definitions: Sequence[Definition]) -> bool:
@@ -45,8 +47,8 @@ def _render(
         return {}
     with capabilities.serve(discovery, definitions) as kubeconfig:
         jobs = [RenderingJob(chart, variant, kubeconfig=kubeconfig) for chart in charts for variant in chart.variants]
-        by_chart = group_pairs((own.job.chart.folder, own) for own in render_all(jobs, selection))
-    return {folder: add_parts(own, selection) for folder, own in by_chart.items()}
+        by_chart = group_pairs((rendering.job.chart.folder, rendering) for rendering in render_all(jobs, selection))
+    return {folder: add_parts(chart_renderings, selection) for folder, chart_renderings in by_chart.items()}
 
 
 def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Unjudged]:
@@ -54,7 +56,7 @@ def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Un
 
     The versions are in their order, by their labels, and have the same renderings.
     """
-    histories = [dict(zip(by_version, own, strict=True)) for own in zip(*by_version.values(), strict=True)]
+    histories = [dict(zip(by_version, versions, strict=True)) for versions in zip(*by_version.values(), strict=True)]
     for chart, variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).items():
         renderings = [rendering for history in variants for rendering in history.values()]
         if renderings[0].job.chart.is_subchart:

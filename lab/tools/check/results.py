@@ -53,14 +53,14 @@ def list_results(exchanges: Mapping[Cell, Exchange]) -> list[PartResult]:
     results = {part.key: result for parts, result in judged for part in parts.values()}
     kept = [result for parts, result in judged if not _is_repetition(parts, results)]
     # A workload that only repeats another one still decides about its pod.
-    return [own for result in kept for own in _separate_from_owner(result, results)]
+    return [separated for result in kept for separated in _separate_from_owner(result, results)]
 
 
 def list_unjudged(results: Sequence[PartResult], exchanges: Mapping[Cell, Exchange]) -> list[Unjudged]:
     """Return all that has no verdict: objects, files, kustomizations, charts, and what controllers deploy."""
     *_, last = (exchange.questions for exchange in exchanges.values())
     renderings = {cell.label: exchange.questions.renderings for cell, exchange in exchanges.items()}
-    rendered = [part for own in chain.from_iterable(renderings.values()) for part in own.parts]
+    rendered = [part for chart in chain.from_iterable(renderings.values()) for part in chart.parts]
     return [
         *(result.part.leave_unjudged(result.gap, _explain(result, last)) for result in results if result.gap),
         *dict.fromkeys(part for part in (*last.source.parts, *rendered) if isinstance(part, Unjudged)),
@@ -96,10 +96,10 @@ def _has_same_subject(old: RejectionCause, new: RejectionCause) -> bool:
 
 def _judge(parts: Mapping[Cell, ObjectPart], exchanges: Mapping[Cell, Exchange]) -> PartResult:
     *_, part = parts.values()
-    answers = {cell: exchanges[cell].answers[own.key] for cell, own in parts.items() if own.gap is None}
+    answers = {cell: exchanges[cell].answers[copy.key] for cell, copy in parts.items() if copy.gap is None}
     if part.gap:
         return PartResult(part=part, gap=part.gap)
-    is_different = any(own.value is not part.value and own.value != part.value for own in parts.values())
+    is_different = any(copy.value is not part.value and copy.value != part.value for copy in parts.values())
     gap = _find_gap(part, answers, list(exchanges))
     return PartResult(part=part, answers=answers, gap=gap, is_rendered_differently=is_different)
 

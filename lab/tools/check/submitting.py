@@ -92,12 +92,12 @@ class _Server:
         if not established:
             return _refuse(entry, RequestOutcome.DEFINITION_REFUSED)
         answers = []
-        for own in established:
-            if own.serves(entry.obj):
-                api_version = f"{own.prefix}{entry.obj['apiVersion']}"
-                resource = Resource(api_version=api_version, plural=own.plural, is_namespaced=own.is_namespaced)
+        for crd in established:
+            if crd.serves(entry.obj):
+                api_version = f"{crd.prefix}{entry.obj['apiVersion']}"
+                resource = Resource(api_version=api_version, plural=crd.plural, is_namespaced=crd.is_namespaced)
                 answers.append(self._ask(entry, resource))
-        served = [f"{own.group}/{version}" for own in established for version in own.versions]
+        served = [f"{crd.group}/{version}" for crd in established for version in crd.versions]
         return _combine(answers) if answers else _refuse(entry, RequestOutcome.NOT_VALIDATED, served)
 
     def _ask(self, entry: Submission, resource: Resource) -> ServerAnswer:

@@ -97,8 +97,8 @@ def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
     foreign = [kind for kind in rendered if kind not in literal]
     # The certain sources of an object come first, and then the loops, which may have made all the rest.
     for document in sorted(possible_pods, key=lambda entry: (bool(entry.controls), not _is_repeated(entry))):
-        own = document.pod_kinds or [*document.kinds, *foreign]
-        kind = next((kind for kind in own if rendered[kind]), None)
+        possible_kinds = document.pod_kinds or [*document.kinds, *foreign]
+        kind = next((kind for kind in possible_kinds if rendered[kind]), None)
         if kind is None:
             return True
         rendered[kind] = 0 if _is_repeated(document) else rendered[kind] - 1

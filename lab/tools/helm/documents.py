@@ -106,7 +106,7 @@ class Document:
         """Return whether an object may be its output. An action in its kind or name stands for any text."""
         written = _NAME.search("\n".join(self.lines))
         has_name = written is None or _may_print(written[1] or written[2] or "", name)
-        return has_name and any(_may_print(own, kind) for own in self.kinds)
+        return has_name and any(_may_print(written_kind, kind) for written_kind in self.kinds)
 
     @property
     def pod_kinds(self) -> list[str]:

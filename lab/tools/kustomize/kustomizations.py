@@ -189,8 +189,8 @@ class Kustomizations:
             parent = os.path.dirname(folder)
             entry = self.load(os.path.realpath(folder))
             inherited = {} if parent == folder else self._list_parts(parent)
-            own = dict.fromkeys(entry.parts, folder) if entry else {}
-            self._parts[folder] = inherited | own
+            local_parts = dict.fromkeys(entry.parts, folder) if entry else {}
+            self._parts[folder] = inherited | local_parts
         return self._parts[folder]
 
     def _add_root(self, root: str) -> None:
@@ -304,8 +304,8 @@ class _Loader:
     def _add_patch(self, patch: Object) -> None:
         for obj in self._expand(patch.get("path") or patch.get("patch")):
             if _is_deciding(obj):
-                own = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
-                self._entry.patches.add(_read_target(get_mapping(patch, "target") or own))
+                default_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
+                self._entry.patches.add(_read_target(get_mapping(patch, "target") or default_target))
 
     def _add_replacements(self) -> None:
         for source in list_mappings(self._value, "replacements"):

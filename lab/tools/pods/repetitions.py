@@ -69,8 +69,8 @@ def drop_repeated(inner: Sequence[BuiltObject], outer: Sequence[BuiltObject]) ->
     If ``all`` changes its pod spec, its namespace or a LimitRange, the two answers can differ, and both are kept.
     """
     by_kind = group_pairs((obj.kind, obj) for obj in outer)
-    own = {obj for obj in inner if not any(map(obj.is_repeated_by, by_kind.get(obj.kind, ())))}
-    if any(obj.kind == "LimitRange" for obj in own):
+    unrepeated = {obj for obj in inner if not any(map(obj.is_repeated_by, by_kind.get(obj.kind, ())))}
+    if any(obj.kind == "LimitRange" for obj in unrepeated):
         # The same pod gets other defaults here.
         return list(inner)
-    return [obj for obj in inner if obj in own or obj.kind in _CONTEXT_KINDS] if own else []
+    return [obj for obj in inner if obj in unrepeated or obj.kind in _CONTEXT_KINDS] if unrepeated else []

@@ -135,15 +135,15 @@ class Scopes:
     def add(self, item: Item, kind: str | None) -> bool:
         """Record an object's namespace, and keep the object if it can reach pods. Return whether it was kept."""
         if kind == "Namespace":
-            own: str | None = str(get_mapping(item.value, "metadata").get("name"))
+            written_namespace: str | None = str(get_mapping(item.value, "metadata").get("name"))
         else:
-            own = get_namespace(item.value)
+            written_namespace = get_namespace(item.value)
         is_kept = self._should_keep(item.value, kind)
         if is_kept:
             self.objects.append(ContextObject(item, str(kind), self._keys))
         has_pods = _has_pods(item)
         for inclusion in self._kustomizations.find_inclusions(item.file):
-            if namespace := inclusion.namespace or own:
+            if namespace := inclusion.namespace or written_namespace:
                 self._namespaces[inclusion.root].add(namespace)
             if has_pods:
                 self._pod_namespaces[inclusion.root][namespace] = None
@@ -234,23 +234,27 @@ class Scopes:
         return Placement(placement.namespace, context, warnings)
 
     def _is_separate(self, obj: ContextObject, file: str) -> bool:
-        own, other = ({entry.root for entry in self._kustomizations.find_inclusions(name)} for name in (file, obj.file))
+        file_roots, other = (
+            {entry.root for entry in self._kustomizations.find_inclusions(name)} for name in (file, obj.file)
+        )
         # Without -n, `default` only stands for the unknown namespace of a release.
         is_anywhere = other <= self._charts and self._default is None and get_namespace(obj) == "default"
-        files = [{path for root in roots for path in self._workload_files.get(root, ())} for roots in (own, other)]
-        return own.isdisjoint(other) and (is_anywhere or not files[0].isdisjoint(files[1]))
+        files = [
+            {path for root in roots for path in self._workload_files.get(root, ())} for roots in (file_roots, other)
+        ]
+        return file_roots.isdisjoint(other) and (is_anywhere or not files[0].isdisjoint(files[1]))
 
     def _find_context(
         self, file: str, unit: str, namespace: str | None, rivals: set[str]
     ) -> tuple[tuple[ContextObject, ...], list[ScopeWarning]]:
         """Return the objects that reach a pod, and warnings. No ``rivals``, the other overlays of its file, count."""
         assumed = _assume_namespace(namespace, self._namespaces.get(unit, set()))
-        own = [member for member in self._by_unit.get(unit, ()) if member.namespace in (None, assumed)]
+        unit_members = [member for member in self._by_unit.get(unit, ()) if member.namespace in (None, assumed)]
         warnings = []
-        if namespace is None and any(member.namespace for member in own):
+        if namespace is None and any(member.namespace for member in unit_members):
             text = f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)"
             warnings.append(ScopeWarning(text))
-        context = {member.obj.key: member for member in own}
+        context = {member.obj.key: member for member in unit_members}
         own_count = len(context)
         if namespace:
             for member in self._by_namespace.get(namespace, ()):

@@ -37,8 +37,8 @@ def carry_over(
     remaining = [item for item in remaining if item.location not in sources]
     for diagnosis in remaining:
         if chart := rendering.find_chart_unit(diagnosis.file):
-            own = [finding for finding in findings if finding.file in chart.outputs and not finding.sources]
-            is_repeated = any(_may_repeat(finding, diagnosis) for finding in own)
+            chart_findings = [finding for finding in findings if finding.file in chart.outputs and not finding.sources]
+            is_repeated = any(_may_repeat(finding, diagnosis) for finding in chart_findings)
             note = "" if is_repeated else f"{_OTHER_VALUES}; {_OWN_VALUES.format(chart=quote_argument(chart.root))}"
         else:
             note = _explain_elsewhere(diagnosis, rendering)

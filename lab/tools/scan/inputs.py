@@ -52,7 +52,7 @@ class Scan:
         self.namespace = namespace = reader.selection.namespace
         minor = None if version is None else parse_minor(version)
         self._minors = AFFECTED_MINORS if minor is None else (minor,)
-        self._finder = PodFinder(reader, "scan", versions=[f"1.{own}.0" for own in self._minors])
+        self._finder = PodFinder(reader, "scan", versions=[f"1.{number}.0" for number in self._minors])
         self.report = Report(minor=minor, namespace=namespace, account=self._finder.account)
         self._templates = templates
         self._pods = PodDiagnoses(self._finder, self.report)

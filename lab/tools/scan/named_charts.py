@@ -41,7 +41,9 @@ class NamedChart:
         groups = helm.group_minors(call.chart, minors, paths)
         calls = {group: replace(call, version=f"1.{group[-1]}.0") for group in groups}
         results = dict(zip(groups, run_templates(list(calls.values()), access=Access.EVERYTHING), strict=True))
-        errors = {group: explain_error(own.error, local, values) for group, own in results.items() if own.error}
+        errors = {
+            group: explain_error(outcome.error, local, values) for group, outcome in results.items() if outcome.error
+        }
         self.refusal = helm.describe_failure(errors, len(groups)) if errors else ""
         """Helm's reason, if ``kubeVersion`` excludes a version."""
         self._require_output(list(results.values()), minors)

@@ -109,7 +109,7 @@ def _locate_included(text: str, templates: ChartTemplates) -> list[SourceLine]:
         added = int(indent[1]) if indent else 0
         keys = [key for name, entry in definitions.items() if name in line for key in entry.keys.items()]
         margin = len(line) - len(line.lstrip())
-        named += [place for place, own in keys if _is_in_pod_spec(lines, number, added + own or margin)]
+        named += [place for place, key_indent in keys if _is_in_pod_spec(lines, number, added + key_indent or margin)]
     if named or not _COMPUTED_NAME.search(text):
         return named
     manifests = {entry.location for entry in templates.by_source.values()}

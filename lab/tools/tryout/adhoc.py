@@ -134,16 +134,16 @@ def add_archives(
 ) -> tuple[Experiment, dict[Reference, Path]]:
     """Return the experiment with the archives that its pods use, and the others, which only a kept cluster can use."""
     used = list_sources(experiment)
-    own = {}
+    experiment_images = {}
     others: dict[Reference, Path] = {}
     for name, path in archives.items():
         reference = Reference.parse(name)
         if reference == BUILT_IN:
             raise UsageError(f"--image-archive cannot replace the lab's own image {name}: choose another name")
         if reference in used or not keep:
-            own[name] = Path(path)
+            experiment_images[name] = Path(path)
         elif reference not in others:
             others[reference] = Path(path)
         elif others[reference] != Path(path):
             raise UsageError(f"two archives are given for the image {reference}; remove one")
-    return replace(experiment, images=own), others
+    return replace(experiment, images=experiment_images), others

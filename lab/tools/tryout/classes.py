@@ -14,9 +14,9 @@ from lab.tools.tryout.pod_changes import PodChanges, identify_workload
 def drop_measured(verdict: CheckVerdict, pods: Sequence[PodChanges]) -> CheckVerdict:
     """Return the verdict with the changes of class of only those pods that the nodes have not compared."""
     measured = set()
-    for own in pods:
-        changed = [owner for entry in own.entries if entry.effect is Effect.CLASS for owner, _ in entry.members]
-        measured |= {(own.before, own.now, identify_workload(owner)) for owner in changed}
+    for pod_changes in pods:
+        changed = [owner for entry in pod_changes.entries if entry.effect is Effect.CLASS for owner, _ in entry.members]
+        measured |= {(pod_changes.before, pod_changes.now, identify_workload(owner)) for owner in changed}
     comparisons = []
     for comparison in verdict.comparisons:
         others = [entry for entry in comparison.entries if entry.effect is not Effect.CLASS]

@@ -41,9 +41,9 @@ def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange])
             write_atomically(run / f"{cell.name}.jsonl", format_answers(exchange.answers))
     answers: dict[Cell, dict[str, ServerAnswer]] = {cell: {} for cell in exchanges}
     # A generated name gives an object another key on each version.
-    for copies in pair_parts({cell: own.questions.parts for cell, own in exchanges.items()}):
+    for copies in pair_parts({cell: asked.questions.parts for cell, asked in exchanges.items()}):
         for cell, part in copies.items():
             if answer := exchanges[cell].answers.get(part.key):
                 answers[cell] |= {copy.key: answer for copy in copies.values()}
-    by_version = {cell: VersionAnswers(own) for cell, own in answers.items()}
+    by_version = {cell: VersionAnswers(cell_answers) for cell, cell_answers in answers.items()}
     return Checked(verdict=verdict, judged=Judged(trial.cells, by_version))

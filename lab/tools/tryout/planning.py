@@ -78,11 +78,11 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
             runnable.append(workload)
     machine = _find_machine(trial, folders) if runnable else None
     groups = []
-    for cells, own in renderings.group_versions(runnable, trial.cells):
-        too_large = _list_too_large(trial, cells, own, machine)
+    for cells, rendered in renderings.group_versions(runnable, trial.cells):
+        too_large = _list_too_large(trial, cells, rendered, machine)
         unmeasured += too_large
         left_out = {pod.workload.number for pod in too_large}
-        fitting = [workload for workload in own if workload.number not in left_out]
+        fitting = [workload for workload in rendered if workload.number not in left_out]
         counted = [pod.workload for pod in too_large if trial.mode.takes_turns and _has_quota(pod.workload)]
         try:
             if fitting:

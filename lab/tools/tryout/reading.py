@@ -48,8 +48,8 @@ def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges:
     """Return the input with its workloads. Raise UsageError if it has nothing that the mode can answer for."""
     served: dict[tuple[str, int], ChartRendering] = {}
     for cell, exchange in exchanges.items():
-        defaults = [own for own in exchange.questions.renderings if not own.job.variant.files]
-        served |= {(own.job.chart.folder, cell.minor): own for own in defaults}
+        defaults = [rendering for rendering in exchange.questions.renderings if not rendering.job.variant.files]
+        served |= {(rendering.job.chart.folder, cell.minor): rendering for rendering in defaults}
     cells = sorted(trial.cells, key=lambda cell: cell.minor)
     versions = [Version.parse(cell.version).upstream.removeprefix("v") for cell in cells]
     finder = PodFinder(reader, "try", trial.mode.context_kinds, versions=versions, served=served)
@@ -70,7 +70,11 @@ def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges:
 
 def _explain_lack_of_objects(objects: InputParts, finder: PodFinder, found: Sequence[Workload]) -> None:
     """Raise UsageError with the reasons of the check, unless the search for pods has any of its own."""
-    parts = [own if isinstance(own, Unjudged) else own.leave_unjudged(own.gap) for own in objects.parts if own.gap]
+    parts = [
+        entry if isinstance(entry, Unjudged) else entry.leave_unjudged(entry.gap)
+        for entry in objects.parts
+        if entry.gap
+    ]
     lines = [f"  {describe_unjudged(part)}: {WORDS[part.gap].reason}" for part in parts]
     if lines and not (found or finder.account.unevaluated or finder.account.problems):
         raise UsageError("\n".join([f"{finder.listing.name}: no object can be judged as it is:", *lines]))

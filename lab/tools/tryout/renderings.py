@@ -21,7 +21,9 @@ def group_versions(
     for cell in cells:
         indexes = [index for index, workload in enumerate(workloads) if _is_rendered(workload, cell.minor)]
         pairs.append((tuple(indexes), cell))
-    return [(tuple(own), _share_numbers(workloads, indexes)) for indexes, own in group_pairs(pairs).items()]
+    return [
+        (tuple(group_cells), _share_numbers(workloads, indexes)) for indexes, group_cells in group_pairs(pairs).items()
+    ]
 
 
 def _share_numbers(workloads: Sequence[Workload], indexes: Sequence[int]) -> list[Workload]:

@@ -74,7 +74,10 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
         codes.append(trial.mode.rejection_code)
     if has_errors:
         codes.append(EXIT_USAGE)
-    invalid = [Unmeasured(own, f"it is invalid: {'; '.join(list_errors(own))}", EXIT_UNKNOWN) for own in plan.invalid]
+    invalid = [
+        Unmeasured(workload, f"it is invalid: {'; '.join(list_errors(workload))}", EXIT_UNKNOWN)
+        for workload in plan.invalid
+    ]
     not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in (*missing, *invalid)]
     code = choose_exit_code([choose_exit_code(codes, fails=fails), verdict.fault_code])
     return TryReport(build_document(verdict, changes, failures, not_measured), code)

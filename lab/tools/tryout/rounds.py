@@ -243,8 +243,8 @@ def parse_round(raw: Raw) -> Round:
     uids = {pod.name: pod.uid for pod in stored if pod.is_measured}
     pods = {}
     for name, pod in watched.runs[0].items():
-        own = ports.get(uids.get(name, ""), Ports())
-        seen = replace(pod, admission=admissions.get(name), ports=own.all, loopback_ports=own.loopback)
+        pod_ports = ports.get(uids.get(name, ""), Ports())
+        seen = replace(pod, admission=admissions.get(name), ports=pod_ports.all, loopback_ports=pod_ports.loopback)
         pods[name] = replace(_blame_wrong_ports(seen), storage_due_s=storage.find_due_s(pod, raw))
     return Round(
         pods=pods,

@@ -43,7 +43,9 @@ class Ran:
                     by_reason.setdefault(str(reason), {})[cell] = None
         code = self.code if self.error else combine_exit_codes([self.code, EXIT_NODE])
         pairs = [(reason, tuple(cells)) for reason, cells in by_reason.items()]
-        return [Unmeasured(own, reason, code, cells) for reason, cells in pairs for own in self.group.workloads]
+        return [
+            Unmeasured(workload, reason, code, cells) for reason, cells in pairs for workload in self.group.workloads
+        ]
 
 
 def run_groups(groups: Sequence[Group], on_kept: Callable[[str], None]) -> list[Ran]:

@@ -63,10 +63,10 @@ def parse_ports(text: str) -> dict[str, Ports]:
     reachable: dict[str, set[int]] = {}
     for record in parse_records(text, "pod-memory"):
         if record["kind"] in ("ports", "traffic"):
-            own = set(record["ports"])
-            ports.setdefault(record["uid"], set()).update(own)
-            reachable.setdefault(record["uid"], set()).update(own.difference(record.get("loopback", ())))
-    return {uid: Ports(sorted(own), sorted(own - reachable[uid])) for uid, own in ports.items()}
+            listening = set(record["ports"])
+            ports.setdefault(record["uid"], set()).update(listening)
+            reachable.setdefault(record["uid"], set()).update(listening.difference(record.get("loopback", ())))
+    return {uid: Ports(sorted(listening), sorted(listening - reachable[uid])) for uid, listening in ports.items()}
 
 
 def is_idle(traffic: Traffic, spec: Object, *, life_s: float, start_s: float) -> bool:

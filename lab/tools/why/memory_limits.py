@@ -46,12 +46,12 @@ def find_memory_limits(workload: Workload, container: str, minor: int) -> list[M
         return sizes.get(container)
 
     limits = []
-    if own := get_size(pod):
-        limits.append(build_limit("container", own, get_size(resized), is_default=not get_size(written)))
+    if container_limit := get_size(pod):
+        limits.append(build_limit("container", container_limit, get_size(resized), is_default=not get_size(written)))
     qos = workload.status.get("qosClass") or BURSTABLE
     overhead = parse_resource_list(spec, "overhead")
     shared = compute_pod_limits(pod, qos, overhead, minor).get("memory")
-    if shared and (not own or _is_overcommitted(pod, shared)):
+    if shared and (not container_limit or _is_overcommitted(pod, shared)):
         wanted = compute_pod_limits(resized, qos, overhead, minor).get("memory")
         limits.append(build_limit("pod", shared, wanted))
     return limits

@@ -24,14 +24,14 @@ def find_starved_containers(
     was_ready = any(event.kind is Kind.READY and event.uid == pod.uid for event in events)
     starved: dict[str, Starvation] = {}
     for container in pod.containers:
-        own = [event for event in events if event.uid == pod.uid and event.container == container.name]
-        kills = _list_kill_times(own, container.status, now_s)
-        if has_definite_failure(own) or not (kills or _is_late(pod, container.status)):
+        container_events = [event for event in events if event.uid == pod.uid and event.container == container.name]
+        kills = _list_kill_times(container_events, container.status, now_s)
+        if has_definite_failure(container_events) or not (kills or _is_late(pod, container.status)):
             continue
         moment_s = kills[-1] if kills else now_s
         # The kubelet drops events, so a refusal from before the pod was ready may not be the last failure.
-        may_be_timeout = was_ready or not _was_refused(own)
-        if starvation := _find_before(pod, own, waits, moment_s, may_be_timeout=may_be_timeout):
+        may_be_timeout = was_ready or not _was_refused(container_events)
+        if starvation := _find_before(pod, container_events, waits, moment_s, may_be_timeout=may_be_timeout):
             starved[container.name] = starvation
     return starved
 

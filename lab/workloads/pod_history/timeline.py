@@ -507,9 +507,9 @@ def _read_conditions(pod: ListedPod, readiness: Sequence[bool], first_start_s: f
 def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[Candidate]:
     items = attribute_failures(parse_api_events(text), {pod.uid: pod.spec for pod in pods})
     for pod in pods:
-        own = [item for item in items if item.uid == pod.uid]
-        yield from _infer_probe_kills(pod, own)
-        yield from _date_rejection(pod, own)
+        pod_events = [item for item in items if item.uid == pod.uid]
+        yield from _infer_probe_kills(pod, pod_events)
+        yield from _date_rejection(pod, pod_events)
     for failure in list_probe_failures(items):
         # It is a new event if the probe has failed again since an earlier period.
         kind = Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR

@@ -239,14 +239,16 @@ def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
     return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
 
 
-def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snapshot | None, waits: Waits) -> StepResult:
-    """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
-    answer = json.loads(own["answer.json"]) if "answer.json" in own else None
+def _parse_step(
+    step: JSON, number: int, step_files: Raw, current: Raw, snapshot: Snapshot | None, waits: Waits
+) -> StepResult:
+    """Parse a step from ``step_files``. The ``current`` files also include those of earlier steps that still hold."""
+    answer = json.loads(step_files["answer.json"]) if "answer.json" in step_files else None
     reader = TextReader.from_raw(current)
     default_problem = "" if answer else "the step was not taken"
     if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
         snapshot = _drop_unlogged_kills(snapshot)
-    duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
+    duration_s = float(step_files["duration.txt"]) if "duration.txt" in step_files else None
     timing_starvation = None
     if snapshot and duration_s:
         timing_starvation = waits.find_outside(snapshot.time_s - duration_s, snapshot.time_s)
@@ -258,12 +260,12 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snaps
         answer=_describe_answer(answer),
         message="" if answer is None else reader.read(answer["text"]),
         command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
-        problem=reader.read_error(own.get("problem.txt", default_problem).strip()),
-        hangs=reader.read_error(own.get("hangs.txt", "").strip()),
+        problem=reader.read_error(step_files.get("problem.txt", default_problem).strip()),
+        hangs=reader.read_error(step_files.get("hangs.txt", "").strip()),
         duration_s=duration_s,
         snapshot=snapshot,
         timing_starvation=timing_starvation,
-        files=frozenset(file for file, text in own.items() if text),
+        files=frozenset(file for file, text in step_files.items() if text),
     )
 
 
@@ -324,9 +326,9 @@ def _parse_snapshot(
     limited = find_limited_pods(files)
 
     def select_events(name: str, late: Starvation | None = None) -> PodEvents:
-        own = [event for event in adjusted if event.pod == name]
+        pod_events = [event for event in adjusted if event.pod == name]
         source = f"{number}-{'pods.json' if statuses is None else CHANGES_FILE}:1"
-        return read_pod_events(own, doubts, waits, late=late, is_limited=name in limited, source=source)
+        return read_pod_events(pod_events, doubts, waits, late=late, is_limited=name in limited, source=source)
 
     gone_pods = {}
     for name, ending in endings.items():

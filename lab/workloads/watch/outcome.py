@@ -514,8 +514,8 @@ def _check_probes(pod: WatchedPod, expected: Expectations) -> Assessment | None:
     if expected.must_complete:
         return None
     failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
-    if own := tuple(indication for indication in failing if not indication.starvation):
-        return Assessment(Outcome.NOT_READY, own)
+    if unstarved := tuple(indication for indication in failing if not indication.starvation):
+        return Assessment(Outcome.NOT_READY, unstarved)
     undecided = [*failing, *_list_open_probes(pod, ProbeState.UNCLEAR, Cause.UNCLEAR_PROBE)]
     if not undecided:
         return None

@@ -129,10 +129,10 @@ def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> 
     # Its failures are normal until it first passes.
     if readiness and life.ready_s and (failed_s := _find_last_failure(Probe.READINESS, events, life.ready_s + 1, life)):
         found.append(_judge(Probe.READINESS, readiness, ProbeState.FAILING, failed_s, life))
-    own = [item for item in found if item]
-    failing = [item.probe for item in own if item.state is ProbeState.FAILING]
+    open_probes = [item for item in found if item]
+    failing = [item.probe for item in open_probes if item.state is ProbeState.FAILING]
     shared = [item for item in _find_shared_failures(container, life) if item.probe not in failing]
-    return own + shared
+    return open_probes + shared
 
 
 def _find_shared_failures(container: Object, life: Life) -> Iterator[OpenProbe]:

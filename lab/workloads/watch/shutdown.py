@@ -132,9 +132,9 @@ def parse(
     shutdowns = {}
     for name, grace_s in record["grace_s"].items():
         pod = at_deletion[name]
-        own = [event for event in events if event.uid == pod.uid]
-        origin = _find_time(own, Kind.DELETED)
-        stops = _read_stops([pod, unfinished.get(pod.uid, pod)], watched[name], own, grace_s, exited)
+        pod_events = [event for event in events if event.uid == pod.uid]
+        origin = _find_time(pod_events, Kind.DELETED)
+        stops = _read_stops([pod, unfinished.get(pod.uid, pod)], watched[name], pod_events, grace_s, exited)
         ends = [stop.end_s for stop in stops.values() if stop.end_s is not None]
         have_all_ended = bool(stops) and len(ends) == len(stops)
         duration_s = max(ends) if have_all_ended else None
@@ -147,8 +147,8 @@ def parse(
             duration_s=duration_s,
             containers=stops,
             was_ready=bool(pod.status.is_ready),
-            unready_s=_find_unready_s(own, origin, duration_s),
-            probe_errors=[event.message for event in own if event.kind is Kind.PROBE_ERROR],
+            unready_s=_find_unready_s(pod_events, origin, duration_s),
+            probe_errors=[event.message for event in pod_events if event.kind is Kind.PROBE_ERROR],
             starvation=waits.find(*period, pod.uid),
             program_starvation=waits.find_for_program(*period, pod.uid),
         )
@@ -162,11 +162,11 @@ def _read_stops(
     origin = _find_time(events, Kind.DELETED)
     stops = {}
     for container in watched.containers:
-        own = [event for event in events if event.container == container.name]
-        instance_id = _find_last_instance(container.name, statuses, own)
+        container_events = [event for event in events if event.container == container.name]
+        instance_id = _find_last_instance(container.name, statuses, container_events)
         if instance_id is None or instance_id in exited:
             continue
-        instance = [event for event in own if event.container_id == instance_id]
+        instance = [event for event in container_events if event.container_id == instance_id]
         ends = [event for event in instance if event.kind is Kind.TERMINATED]
         kinds = {event.kind for event in instance}
         stops[container.name] = Stop(
@@ -175,7 +175,7 @@ def _read_stops(
             exit_code=ends[-1].exit_code if ends else None,
             is_oom_killed=Kind.OOM_KILL in kinds,
             pre_stop=get_mapping(get_mapping(container.spec, "lifecycle"), "preStop"),
-            has_hook_failed=any(event.hook is Hook.PRE_STOP for event in own),
+            has_hook_failed=any(event.hook is Hook.PRE_STOP for event in container_events),
             has_hook_overrun=Kind.HOOK_OVERRAN in kinds,
             grace_s=grace_s,
         )

@@ -47,10 +47,10 @@ def test_a_group_that_has_exited_has_no_times():
 
 
 def test_the_busiest_process_is_none_of_the_labs_own(monkeypatch):
-    with run_group("sleep 600") as own:
+    with run_group("sleep 600") as node_process:
         other = os.getppid()
-        names = {own.pid: "node", other: "fire\x1bfox", 1: "init"}
-        readings = iter([{}, {1: 0.1, own.pid: 2.0, other: 0.9}])
+        names = {node_process.pid: "node", other: "fire\x1bfox", 1: "init"}
+        readings = iter([{}, {1: 0.1, node_process.pid: 2.0, other: 0.9}])
         monkeypatch.setattr(load, "_read_processes", lambda: (load.Counter(next(readings)), names))
         monkeypatch.setattr(time, "sleep", lambda seconds: None)
         clause = load.describe_busiest(load.find_busiest())

@@ -82,9 +82,9 @@ def test_acceptance_and_warnings_are_those_of_kubectl(kubectl, judge):
 
 
 def test_the_route_through_kubectl_gives_the_same_causes(kubectl, judge):
-    own, through_kubectl = (judge(*MIXED, client=client) for client in (kubectl, replace(kubectl, api=None)))
+    direct, through_kubectl = (judge(*MIXED, client=client) for client in (kubectl, replace(kubectl, api=None)))
     assert [(answer.causes, answer.warnings) for answer in through_kubectl] == [
-        (answer.causes, answer.warnings) for answer in own
+        (answer.causes, answer.warnings) for answer in direct
     ]
 
 
@@ -200,9 +200,9 @@ def test_a_refusal_by_a_policy_is_a_verdict_with_both_clients(kubectl):
         return client.post("/api/v1/namespaces/default/limitranges?dryRun=All", limits).require_verdict()
 
     wait_until("the policy", lambda: (post(kubectl).is_rejection, ""), Deadline.after(120))
-    own, through_kubectl = (list_reasons(post(client).stderr) for client in (kubectl, replace(kubectl, api=None)))
-    assert own == through_kubectl
-    assert own[0].startswith("ValidatingAdmissionPolicy 'none'")
+    direct, through_kubectl = (list_reasons(post(client).stderr) for client in (kubectl, replace(kubectl, api=None)))
+    assert direct == through_kubectl
+    assert direct[0].startswith("ValidatingAdmissionPolicy 'none'")
 
 
 def test_all_that_was_created_can_be_removed(kubectl, judge):

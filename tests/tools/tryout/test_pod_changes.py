@@ -153,7 +153,7 @@ def test_the_renderings_of_one_workload_get_the_same_pod():
     groups = renderings.group_versions(
         workloads, [Cell(distro="upstream", version=f"v1.{minor}.0") for minor in (36, 37)]
     )
-    assert [(cell.minor, make_pod_name(own)) for [cell], [own] in groups] == [
+    assert [(cell.minor, make_pod_name(workload)) for [cell], [workload] in groups] == [
         (36, "range-pod-absent-1"),
         (37, "range-pod-absent-1"),
     ]

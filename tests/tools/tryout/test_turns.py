@@ -35,11 +35,11 @@ def test_every_pod_has_one_turn_that_holds_it_and_no_turn_is_needless(requests, 
 
     assert sorted(index for turn in turns for index in turn) == list(range(len(requests)))
     for number, turn in enumerate(turns):
-        own = [requests[index] for index in turn]
+        turn_requests = [requests[index] for index in turn]
         assert turn == sorted(turn)
-        assert len(own) == 1 or fit_together(own, room)
+        assert len(turn_requests) == 1 or fit_together(turn_requests, room)
         for earlier in turns[:number]:
-            assert not fit_together([*own, *(requests[index] for index in earlier)], room)
+            assert not fit_together([*turn_requests, *(requests[index] for index in earlier)], room)
 
 
 @given(REQUESTS.filter(bool))

@@ -502,8 +502,8 @@ def test_a_probe_kill_that_is_both_reported_and_inferred_counts_once():
     raw = load("watch")
 
     def report(events):
-        own = (event for event in events["items"] if event["involvedObject"]["name"] == "probe-once-6")
-        stop = next(event for event in own if event["reason"] == "Killing")
+        pod_events = (event for event in events["items"] if event["involvedObject"]["name"] == "probe-once-6")
+        stop = next(event for event in pod_events if event["reason"] == "Killing")
         events["items"].append({**stop, "message": "Container app failed liveness probe"})
 
     edit_json(raw, "1-events.json", report)

@@ -233,8 +233,8 @@ def test_an_init_container_that_failed_once_is_described_as_that(raw, name, stat
 def test_only_warnings_use_up_the_budget_of_probe_failures(kind, is_dropping):
     fields = {"spec.containers.0.livenessProbe": {"periodSeconds": 1, "failureThreshold": 600}}
     events = json.loads(OUTCOMES["events-1.json"])
-    own = next(item for item in events["items"] if item["involvedObject"]["name"].startswith("used-"))
-    events["items"].append(own | {"reason": "Other", "type": kind, "count": 25})
+    pod_event = next(item for item in events["items"] if item["involvedObject"]["name"].startswith("used-"))
+    events["items"].append(pod_event | {"reason": "Other", "type": kind, "count": 25})
     pod = read_pod(OUTCOMES | {"events-1.json": json.dumps(events)}, "used", fields)
     assert (Cause.PROBE_UNREPORTED in list_causes(pod, Expectations())) == is_dropping
 
@@ -246,9 +246,9 @@ def test_a_combined_failure_blames_only_the_sole_container_with_that_probe(probe
     }
     names = [container["name"] for container in read_pod(OUTCOMES, "used").spec["containers"]]
     events = json.loads(OUTCOMES["events-1.json"])
-    own = next(item for item in events["items"] if item["involvedObject"]["name"].startswith("used-"))
+    pod_event = next(item for item in events["items"] if item["involvedObject"]["name"].startswith("used-"))
     failure = {
-        "involvedObject": own["involvedObject"] | {"fieldPath": f"spec.containers{{{names[0]}}}"},
+        "involvedObject": pod_event["involvedObject"] | {"fieldPath": f"spec.containers{{{names[0]}}}"},
         "reason": "Unhealthy",
         "message": "(combined from similar events): Liveness probe failed: no",
     }

@@ -146,14 +146,14 @@ def _run_round(ctx: StageContext, raw: dict[str, str], search: Search | None) ->
         ctx.status(f"round {number}, and maybe more", 1 - round_s / expected_s)
 
     experiment = _change_pods(ctx.experiment, search) if search else ctx.experiment
-    own = replace(ctx, experiment=experiment, save=save, status=show_status)
+    round_ctx = replace(ctx, experiment=experiment, save=save, status=show_status)
     early_end = EarlyEnd(search)
-    with rounds.sample_memory(own):
+    with rounds.sample_memory(round_ctx):
         if search is None:
-            watch.collect(own, early_end)
+            watch.collect(round_ctx, early_end)
         else:
             show_status()
-            watch.run_window(mask_output(own), 1, experiment.pods, early_end)
+            watch.run_window(mask_output(round_ctx), 1, experiment.pods, early_end)
     record = {"duration_s": experiment.get_settings("watch").duration_s, "was_cut": early_end.has_happened}
     save(rounds.ROUND_FILE, json.dumps(record) + "\n")
     return rounds.parse_round(raw | {LOAD_FILE: ctx.load.format()})

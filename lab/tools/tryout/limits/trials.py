@@ -48,12 +48,12 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
     is_pod_target = target.container == POD_LEVEL
     names = list(pod.containers) if is_pod_target else [target.container]
     trial = _measure(watch, target, names)
-    own = []
+    limited_containers = []
     for name in names:
         is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, pod.containers[name])
         if is_at_pod_level == is_pod_target:
-            own.append(name)
-    if failure := _find_failure(watch, target.pod, own, trial):
+            limited_containers.append(name)
+    if failure := _find_failure(watch, target.pod, limited_containers, trial):
         return failure
     if other := _find_failure(watch, target.pod, names, trial):
         if other.outcome is TrialOutcome.STARVED:

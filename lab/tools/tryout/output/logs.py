@@ -46,10 +46,10 @@ def select(container: WatchedContainer, raw: Raw) -> Log:
 
 def _read_tail(raw: Raw, container_id: str) -> Sequence[str] | None:
     records = parse_records(raw["watch-1.jsonl"], "pod-watch")
-    own = [record for record in records if record.get("id") == container_id]
-    if not filter_by_kind(own, "instance"):
+    container_records = [record for record in records if record.get("id") == container_id]
+    if not filter_by_kind(container_records, "instance"):
         return None
-    return ContainerLog.from_records(filter_by_kind(own, "log"), TextReader.from_raw(raw)).tail
+    return ContainerLog.from_records(filter_by_kind(container_records, "log"), TextReader.from_raw(raw)).tail
 
 
 def show(logs: Mapping[str, Log]) -> None:

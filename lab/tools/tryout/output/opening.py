@@ -33,7 +33,7 @@ def announce(verdict: CheckVerdict) -> None:
 
 def show(verdict: CheckVerdict, pods: Sequence[PodChanges], exclusions: Exclusions, unmeasured: int = 0) -> None:
     """Print one list for each pair of versions, and then what was not judged."""
-    by_pair: dict[tuple[Cell | None, Cell], PodChanges] = {(own.before, own.now): own for own in pods}
+    by_pair: dict[tuple[Cell | None, Cell], PodChanges] = {(pair.before, pair.now): pair for pair in pods}
     for comparison in verdict.comparisons:
         changes = by_pair.pop((comparison.before, comparison.now), None)
         entries = [*comparison.entries, *(changes.entries if changes else ())]

@@ -256,8 +256,10 @@ class SimulatedNode:
     def _count(self, runs, seconds):
         records = [record for run in runs.values() for record in run.count(seconds)]
         for name in dict.fromkeys(target.pod for target in runs):
-            own = [record for record in records if record["kind"] == "cgroup" and record["uid"] == name]
-            records.append({**own[0], "id": None, "container": "", "peak": sum(record["peak"] for record in own)})
+            pod_records = [record for record in records if record["kind"] == "cgroup" and record["uid"] == name]
+            records.append(
+                {**pod_records[0], "id": None, "container": "", "peak": sum(record["peak"] for record in pod_records)}
+            )
         return records
 
 
