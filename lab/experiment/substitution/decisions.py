@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.manifest.workloads import get_mapping, list_mappings
+from lab.rules.cgroups import UNITS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,8 +143,9 @@ def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda p
     """A sandboxed runtime has its own kernel, which holds the containers' cgroups and processes."""
     remedy = "confirm the answer on a cluster with that runtime"
     inside = _name("pod", "container", "oom_score_adj", "oom_score_adj_all", "oom_score")
-    inside |= _name("container", "oom_score_adj", "oom_score_adj_all", "oom_score", "cpu_weight", "cpu_max")
-    inside |= _name("container", "memory_max", "memory_min", "memory_low", "memory_high", "memory_swap_max")
+    inside |= _name("container", "oom_score_adj", "oom_score_adj_all", "oom_score")
+    cgroup_values = [file.replace(".", "_") for file in UNITS]
+    inside |= _name("container", *cgroup_values)
     decision = Decision(values=inside | USAGE | OOM_KILLS, action=action, remedy=remedy, applies=applies)
     return (decision, *_affect_programs(action, remedy, applies))
 
