@@ -92,7 +92,17 @@ def resolve_class_gates(minor: int, configured: Mapping[str, bool]) -> dict[str,
 
 
 def classify(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()) -> str:
-    """Return the class that the API server assigns, without validating the pod. Raise ParseError if it is malformed."""
+    """Return the class that the API server assigns, without validating the pod. Raise ParseError if it is malformed.
+
+    From 1.34 to 1.36, an empty pod-level ``resources: {}`` hides the requests of the containers:
+
+    >>> spec = {"containers": [{"name": "web", "resources": {"requests": {"cpu": "1"}}}]}
+    >>> classify(spec, select_behaviour(35, {}))
+    'Burstable'
+    >>> spec["resources"] = {}
+    >>> [classify(spec, select_behaviour(minor, {})) for minor in (33, 35, 37)]
+    ['Burstable', 'BestEffort', 'Burstable']
+    """
     return classify_defaulted(apply_defaults(spec, behaviour.defaults, limit_ranges), behaviour)
 
 

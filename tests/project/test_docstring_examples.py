@@ -8,11 +8,16 @@ from lab.claims import headlines
 from lab.cli import commas
 from lab.observe import raw_lines
 from lab.results.identity import compare
+from lab.rules import qos
 from lab.stages.common import declarations
+from lab.tools.reader import file_parts
+from lab.workloads.watch import values
 
 
 @pytest.mark.parametrize(
-    "module", [commas, compare, declarations, headlines, raw_lines], ids=lambda module: module.__name__
+    "module",
+    [commas, compare, declarations, file_parts, headlines, qos, raw_lines, values],
+    ids=lambda module: module.__name__,
 )
 def test_the_examples_are_true(module):
     failed, attempted = doctest.testmod(module)

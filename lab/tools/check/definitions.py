@@ -94,7 +94,17 @@ class Definitions:
         self._by_kind = group_pairs(((entry.group, entry.kind), entry) for entry in list_definitions(parts))
 
     def choose(self, resource: ObjectPart) -> tuple[Definition, ...]:
-        """Return the nearest definitions of a resource's kind. An export never displaces one that would replace it."""
+        """Return the definitions of a resource's kind that are nearest to it, by :func:`rank_nearness`.
+
+        An *export* was read from a cluster. Any other definition is *written*, and replaces the export when it is
+        deployed. So the nearest written one always counts. For example, for a resource in ``prod/``::
+
+            written in      export in   chosen
+            prod/, dev/                 the one in prod/
+            prod/           dump/       the written one
+            crds/           prod/       both, because the export is nearer
+            crds/           dump/       the written one, or both if it does not serve the resource's API version
+        """
         candidates = self._by_kind.get(resource.group_kind, [])
         if len(candidates) < 2:
             return tuple(candidates)

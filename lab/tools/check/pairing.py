@@ -14,6 +14,13 @@ def pair_parts(by_version: Mapping[Cell, Sequence[ObjectPart]]) -> list[dict[Cel
 
     Parts are paired by their keys. A generated name differs in each rendering, but its length does not. So the objects
     of a template that remain are paired if they have the same kind and the same size.
+
+    For example, these objects of one chart give three groups::
+
+        v1.35               v1.37
+        Service web         Service web         paired by their key
+        Job migrate-x7k2p   Job migrate-9qd4m   paired by their template, kind and size
+                            Ingress web         alone in its group, so there is nothing to compare
     """
     groups: list[dict[Cell, ObjectPart]] = []
     previous: dict[str, dict[Cell, ObjectPart]] = {}

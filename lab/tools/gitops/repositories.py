@@ -88,7 +88,11 @@ class Repositories:
         return None
 
     def is_component(self, folder: str) -> bool:
-        """Return whether a source names a directory as one of its components."""
+        """Return whether a source names a directory as one of its components.
+
+        For example, a Flux Kustomization in ``clusters/prod.yaml`` (the ``origin``) has ``path: ./apps/prod`` and
+        ``components: [../tls]``. Components are relative to that path (the ``base``), so ``apps/tls`` is one.
+        """
         for source, origin in self._sources:
             paths = [base / name for name in source.components for base in self._list_folders(source, origin)]
             if Path(folder).resolve() in map(Path.resolve, paths):

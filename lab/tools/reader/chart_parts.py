@@ -30,6 +30,9 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
 
     If ``values-dev.yaml`` and ``values-prod.yaml`` give the same Service, both are judged. The output shows the first,
     which has the second file in ``repeated_with``.
+
+    If the defaults give an Ingress the host ``SET_ME`` and ``values-prod.yaml`` replaces it, the first Ingress is a
+    base, which need not be valid alone. It counts as deployed if ``values-dev.yaml`` renders it unchanged.
     """
     first: dict[tuple[str, bytes], ObjectPart] = {}
     changed = set()

@@ -89,8 +89,13 @@ class _Files:
     def _is_built(self, key: object, path: str) -> bool:
         """Return whether the result of a kustomization, or its exclusion, stands for a file.
 
-        A build stands for its patches, and for the resources in its directory. A resource elsewhere, such as
-        ``../shared.yaml``, is also judged as it is written. So are the resources of a build that failed.
+        Any other file is judged as it is written. For example, ``prod/kustomization.yaml`` builds with these files::
+
+            prod/web.yaml        True: a resource in its directory
+            prod/replicas.yaml   True: a patch
+            shared.yaml          False: a resource elsewhere, which may also be deployed alone
+
+        If the build fails, it stands for none of them.
         """
         if key in self._builds.used:
             return key not in self._builds.shared
@@ -156,7 +161,21 @@ class _Files:
 
 
 def _describe_other_file(text: str, file: str) -> list[Part]:
-    """Return a part for a file with another extension if it may yield objects. Programs only mention them."""
+    r"""Return a part for a file with another extension if it may yield objects. Programs only mention them.
+
+    A template and the source of a generator are named as not judged:
+
+    >>> text = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\n"
+    >>> _describe_other_file(text, "pod.yaml.j2")[0].gap.name
+    'TEMPLATE'
+    >>> _describe_other_file("import 'web.libsonnet'", "main.jsonnet")[0].gap.name
+    'OTHER_FORMAT'
+
+    Nothing is deployed from documentation:
+
+    >>> _describe_other_file(text, "README.md")
+    []
+    """
     if fragments.is_documentation(file) or fragments.is_test(file):
         return []
     if file.lower().endswith(_TEMPLATE_SUFFIXES) and has_object(text):

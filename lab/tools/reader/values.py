@@ -78,6 +78,13 @@ def _is_values_inside(path: str, name: str, chart: Chart) -> bool:
     * A hidden file needs ``values`` in its path or a known key. Without such a name, no key may be foreign.
     * A file that a template passes to ``.Files`` must resemble values, have a known key, and not be a template.
     * A file that only matches a wide pattern of ``.Files``, such as ``%s/%s``, must resemble values.
+
+    For example, a chart's defaults have ``image``, and a template reads ``config.yaml`` with ``.Files.Get``::
+
+        prod.yaml      image: a, zone: a   True: one key is known
+        .prod.yaml     image: a            True: hidden, but all keys are known
+        .ci.yaml       image: a, jobs: a   False: hidden, and one key is foreign
+        config.yaml    image: a, port: 1   False: a template reads it, and only half of its keys are known
     """
     if name.startswith(_NO_VALUES_FOLDERS) or not (share := _rate_values(path, chart)):
         return False

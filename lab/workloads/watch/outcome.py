@@ -188,7 +188,12 @@ class Assessment:
 
 
 def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Assessment:
-    """Return the outcome of a pod at the end of its watch."""
+    """Return the outcome of a pod at the end of its watch.
+
+    For example, a pod runs but keeps failing its readiness probe. For a Deployment, that is ``NOT_READY``. For a
+    member of a parallel StatefulSet, it is ``UNKNOWN``, because the pod may be waiting for replicas that the lab did
+    not start. If its container is OOM-killed, the outcome is ``FAILED`` for both.
+    """
     assessment = replace(_find_outcome(pod, expected), expectations=expected)
     if _may_need_peers(pod, assessment):
         # A program that waits may be waiting for its peers. One that exits has failed, whatever it missed.

@@ -91,7 +91,18 @@ def _combine_runs(watched: Watched) -> Any:
 
 
 def _combine(values: Sequence[Any], name: str = "") -> Any:
-    """Return the median of quantities, and any other value only if all repetitions agree."""
+    """Return the median of quantities, and any other value only if all repetitions agree.
+
+    >>> _combine([40, 90, 42], "peak_mib")
+    42
+    >>> _combine(["Completed", "OOMKilled"], "reason") is None
+    True
+
+    A failure in only some repetitions has no median:
+
+    >>> _combine([0, 0, 3], "restarts") is None
+    True
+    """
     if all(isinstance(value, dict) for value in values):
         return _combine_records(values)
     unknowns = [unknown for unknown in map(find_unknown_part, values) if unknown]
@@ -108,6 +119,14 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
 
 
 def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    """Combine the records of all repetitions, key by key. A key that one of them lacks has no value.
+
+    >>> _combine_records([{"peak_mib": 40, "ready": True, "exit_code": 1}, {"peak_mib": 44, "ready": True}])
+    {'peak_mib': 42.0, 'ready': True, 'exit_code': None}
+
+    A record with ``UNKNOWN_KEYS`` comes from a log that is partly hidden, so a key that it lacks is unknown instead.
+    The ``extras`` of an ``Extended`` record, which claims read only by name, are combined in the same way.
+    """
     combined: dict[str, Any] = {}
     for key in itertools.chain(*records):
         if key not in combined:
