@@ -91,7 +91,7 @@ def pytest_xdist_auto_num_workers():
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Mark the tests that start real components, which `make test-fast` leaves out, and the further cases of a matrix."""
+    """Mark the tests that start real components, which `make test-fast` omits, and the further cases of a matrix."""
     for item in items:
         if "artifacts" in item.fixturenames:
             item.add_marker(pytest.mark.node)

@@ -169,11 +169,20 @@ class FakeBackend:
 
     def install(self, node, cell, kubelet, *, user_access, isolated):
         return Cluster(
-            node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
-            environment=Environment(must_agree={name: value for name, value in self.describe_node().items() if value}), swap=None,
-            texts={name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE},
-            check_node=lambda experiment, is_fresh=False: None, check_processes=lambda force=False: None, has_stopped_process=lambda: False,
-        )  # fmt: skip
+            node=node,
+            cell=cell,
+            kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""),
+            kubelet_unit="",
+            credentials_folder="",
+            environment=Environment(must_agree={name: value for name, value in self.describe_node().items() if value}),
+            swap=None,
+            texts={
+                name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE
+            },
+            check_node=lambda experiment, is_fresh=False: None,
+            check_processes=lambda force=False: None,
+            has_stopped_process=lambda: False,
+        )
 
     def collect_logs(self, node, cluster):
         yield "journal.log", "the node's journal"

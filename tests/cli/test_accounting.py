@@ -1,4 +1,4 @@
-"""`lab scan`, `lab why` and `lab try` account for all of their input, and objects reach only the pods in their scope."""
+"""`lab scan`, `lab why` and `lab try` account for all their input, and objects reach only the pods in their scope."""
 
 import contextlib
 import io
@@ -19,7 +19,15 @@ from tests.tools.check.fakes import accept_objects
 
 
 def pod(name="web", metadata="", spec=""):
-    return f"apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}, {metadata}}}\nspec:\n{spec}  containers:\n  - name: a\n    image: a\n"
+    return (
+        "apiVersion: v1\n"
+        "kind: Pod\n"
+        f"metadata: {{name: {name}, {metadata}}}\n"
+        "spec:\n"
+        f"{spec}  containers:\n"
+        "  - name: a\n"
+        "    image: a\n"
+    )
 
 
 def limits(metadata=""):
@@ -144,9 +152,15 @@ def test_every_answer_names_the_limit_range_that_changed_it():
 RELEASE = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: db, namespace: x}\n"
 APPLICATION = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nspec: {source: {repoURL: a, path: %s}}\n"
 UNEVALUATED = {
-    "c": ({"c/Chart.yaml": "dependencies: [{name: a}]", "c/charts/a/Chart.yaml": ""}, "helm template --dependency-update c | LAB -"),
+    "c": (
+        {"c/Chart.yaml": "dependencies: [{name: a}]", "c/charts/a/Chart.yaml": ""},
+        "helm template --dependency-update c | LAB -",
+    ),
     "k": ({f"k/{K}": "helmCharts: [{name: a}]"}, "kubectl kustomize --enable-helm k | LAB -"),
-    "outer": ({f"k/{K}": "helmCharts: [{name: a}]", f"outer/{K}": "resources: [../k]"}, "kubectl kustomize --enable-helm outer | LAB -"),
+    "outer": (
+        {f"k/{K}": "helmCharts: [{name: a}]", f"outer/{K}": "resources: [../k]"},
+        "kubectl kustomize --enable-helm outer | LAB -",
+    ),
     "remote": ({f"remote/{K}": "resources: ['https://example.test/a']"}, "kubectl kustomize remote | LAB -"),
     "release.yaml": ({"release.yaml": RELEASE}, "(helm get manifest db -n x && helm get hooks db -n x) | LAB -"),
     "argo.yaml": ({"argo.yaml": APPLICATION % "elsewhere"}, "LAB --live"),
@@ -159,8 +173,11 @@ UNEVALUATED = {
     "scalar.yaml": ({"scalar.yaml": "containers = [app]"}, "LAB --live"),
     "lib/main.tf": ({"lib/Chart.yaml": "type: library", "lib/main.tf": "containers = []"}, "LAB --live"),
     "chart.tgz": ({"chart.tgz": ""}, "LAB --live"),
-    "typo.yaml": ({"typo.yaml": pod().replace("containers", "containres")}, "kubectl apply --dry-run=server -f typo.yaml"),
-}  # fmt: skip
+    "typo.yaml": (
+        {"typo.yaml": pod().replace("containers", "containres")},
+        "kubectl apply --dry-run=server -f typo.yaml",
+    ),
+}
 
 
 @pytest.mark.matrix

@@ -58,7 +58,12 @@ EDITS = {
     "an image, which is substituted": ("manifests/pods.yaml", "image: any", "image: other:{n}", True),
     "a request": ("manifests/pods.yaml", "100m", "10{n}0m", False),
     "a variable": ("manifests/pods.yaml", "image: any", "image: any, env: [{{name: A, value: a{n}}}]", False),
-    "a pod's label": ("manifests/pods.yaml", "{name: emp-burstable}", "{{name: emp-burstable, labels: {{a: b{n}}}}}", False),
+    "a pod's label": (
+        "manifests/pods.yaml",
+        "{name: emp-burstable}",
+        "{{name: emp-burstable, labels: {{a: b{n}}}}}",
+        False,
+    ),
     "a load": ("manifests/cases.toml", "[cases.web]", "[cases.web]\nmemory_mib = {n}", False),
     "a new pod": ("manifests/cases.toml", "[cases.web]", "[cases.new{n}]\n[cases.web]", False),
     "a removed pod": ("manifests/cases.toml", "[cases.web]", "", False),
@@ -68,7 +73,7 @@ EDITS = {
     "the memory": ("manifests/cases.toml", "[node]", "[node]\nmemory_mib = 500{n}", False),
     "the swap": ("manifests/cases.toml", "swap_mib = 64", "", False),
     "a kernel parameter": ("manifests/cases.toml", "[node]", '[node]\nkernel_parameters = ["psi={n}"]', False),
-}  # fmt: skip
+}
 
 
 @pytest.fixture

@@ -196,7 +196,16 @@ def test_the_templates_of_a_chart_on_a_server_are_accounted_for(tmp_path, monkey
 
 
 def block(name):
-    return f"apiVersion: v1\nkind: Pod\nmetadata:\n  name: {name}\nspec:\n  resources: {{}}\n  containers:\n  - {{name: a, resources: {{requests: {{cpu: 1}}}}}}\n"
+    return (
+        "apiVersion: v1\n"
+        "kind: Pod\n"
+        "metadata:\n"
+        f"  name: {name}\n"
+        "spec:\n"
+        "  resources: {}\n"
+        "  containers:\n"
+        "  - {name: a, resources: {requests: {cpu: 1}}}\n"
+    )
 
 
 @needs_helm

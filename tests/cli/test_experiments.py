@@ -48,7 +48,7 @@ def add_experiment(root, name, claim=CLAIM):
 
 @pytest.fixture
 def runs(experiment, node, monkeypatch):
-    """The version of each `lab run`, and the folders of those on NEW. A function in ``before`` prepares the next one."""
+    """The version of each `lab run`, and the folders of those on NEW. A function in ``before`` prepares the next."""
     runs = SimpleNamespace(folders=[], versions=[], before=[])
 
     class Process:

@@ -59,7 +59,9 @@ def test_a_pod_that_an_overlay_changes_keeps_its_limit_range_in_both_builds():
     assert list_classes("why . --render") == [(K, "Guaranteed"), (f"team/{K}", "Guaranteed")]
 
 
-@pytest.mark.parametrize(("metadata", "kept"), [("", {}), ("annotations: {a: b, z: c}", {"annotations": {"a": "b", "z": "c"}})])  # fmt: skip
+@pytest.mark.parametrize(
+    ("metadata", "kept"), [("", {}), ("annotations: {a: b, z: c}", {"annotations": {"a": "b", "z": "c"}})]
+)
 def test_nothing_of_the_lab_reaches_a_pod_or_the_input(metadata, kept):
     write_nested("resources: [team]", pod(metadata=metadata, spec=EMPTY_BLOCK))
     before = {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")}
@@ -79,7 +81,11 @@ def test_any_spelling_of_a_block_has_its_line(block):
 
 
 def test_a_selector_is_evaluated_by_kustomize():
-    patch = '- target: {labelSelector: "tier in (%s)"}\n  patch: |\n    [{"op": "add", "path": "/spec/resources", "value": {}}]\n'  # fmt: skip
+    patch = (
+        '- target: {labelSelector: "tier in (%s)"}\n'
+        "  patch: |\n"
+        '    [{"op": "add", "path": "/spec/resources", "value": {}}]\n'
+    )
     write({"a.yaml": pod(metadata="labels: {tier: b}") + "    resources: {requests: {cpu: 1}}\n"})
     write({K: "resources: [a.yaml]\npatches:\n" + patch % "a" + patch % "b"})
 

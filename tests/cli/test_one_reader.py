@@ -24,7 +24,7 @@ pytestmark = [needs_helm, needs_kubectl]
 
 @pytest.fixture
 def ask(node, tmp_path, monkeypatch, capfd):
-    """Return a function that gives the document of a command, and the pods for its node. A LimitRange decides a class."""
+    """Return a function that gives a command's document and the pods for its node. A LimitRange decides a class."""
     pods = []
 
     def answer(entry):

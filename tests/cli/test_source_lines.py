@@ -130,9 +130,9 @@ def test_a_finding_in_a_chart_has_the_line_of_its_template(calls, line):
 
 def templated(name, key):
     head = f"apiVersion: v1\nkind: Pod\nmetadata:\n  name: {name}\nspec:\n"
-    return (
-        head
-        + f"  resources: {{{{ toJson .Values.{key} }}}}\n  containers: [{{name: a, resources: {{requests: {{cpu: 1}}}}}}]\n"
+    return head + (
+        f"  resources: {{{{ toJson .Values.{key} }}}}\n"
+        "  containers: [{name: a, resources: {requests: {cpu: 1}}}]\n"
     )
 
 

@@ -15,7 +15,9 @@ SOURCE = f"repoURL: '{URL}', path: base"
 def flux(settings="", path="./base", repository=""):
     reference = "sourceRef: {kind: GitRepository, name: a}"
     return (
-        f"apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nspec: {{path: {path}, {reference}, {settings}}}\n"
+        "apiVersion: kustomize.toolkit.fluxcd.io/v1\n"
+        "kind: Kustomization\n"
+        f"spec: {{path: {path}, {reference}, {settings}}}\n"
         "---\napiVersion: source.toolkit.fluxcd.io/v1\nkind: GitRepository\nmetadata: {name: a}\n"
         f"spec: {{url: '{URL}', {repository}}}\n"
     )

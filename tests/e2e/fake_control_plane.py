@@ -75,14 +75,24 @@ class ControlPlane(ThreadingTCPServer):
             "--advertise-client-urls=http://localhost:1", "--unsafe-no-fsync",
         )  # fmt: skip
         self._spawn(
-            self.binaries["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={port}",
-            f"--advertise-address={LOCAL_ADDRESS}", "--etcd-servers=unix://etcd:0", "--client-ca-file=client-ca.crt",
-            "--tls-cert-file=serving.crt", "--tls-private-key-file=serving.key", "--service-account-key-file=service.key",
-            "--service-account-signing-key-file=service.key", "--service-cluster-ip-range=10.43.0.0/16",
-            "--service-account-issuer=https://kubernetes.default.svc.cluster.local", "--authorization-mode=Node,RBAC",
-            "--enable-admission-plugins=NodeRestriction", "--anonymous-auth=false", "--allow-privileged=true",
+            self.binaries["kube-apiserver"],
+            "--bind-address=127.0.0.1",
+            f"--secure-port={port}",
+            f"--advertise-address={LOCAL_ADDRESS}",
+            "--etcd-servers=unix://etcd:0",
+            "--client-ca-file=client-ca.crt",
+            "--tls-cert-file=serving.crt",
+            "--tls-private-key-file=serving.key",
+            "--service-account-key-file=service.key",
+            "--service-account-signing-key-file=service.key",
+            "--service-cluster-ip-range=10.43.0.0/16",
+            "--service-account-issuer=https://kubernetes.default.svc.cluster.local",
+            "--authorization-mode=Node,RBAC",
+            "--enable-admission-plugins=NodeRestriction",
+            "--anonymous-auth=false",
+            "--allow-privileged=true",
             *(f"--{arg}" for arg in apiserver_args),
-        )  # fmt: skip
+        )
         while self.kubectl(["get", "--raw=/readyz"], "")["status"]:
             time.sleep(1)
         common = "--kubeconfig=admin.kubeconfig", "--leader-elect=false", "--secure-port=0"

@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -S
 """A fake k3s: upstream components behind the files, defaults and packaged pods that k3s's sources describe.
 
-It is written from the sources in lab/kubernetes/k3s.md, not from the lab, so a wrong configuration fails here as it would
-there. The kubelet and containerd run on the node; fake_control_plane.py provides the rest.
+It is written from the sources in lab/kubernetes/k3s.md, not from the lab, so a wrong configuration fails here as it
+would there. The kubelet and containerd run on the node; fake_control_plane.py provides the rest.
 """
 
 import json

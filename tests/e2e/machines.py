@@ -55,7 +55,8 @@ def publish_fake_k3s(folder: Path, *versions: str) -> Path:
 class BootingCloud(Cloud):
     """An account whose droplets are local nodes that cloud-init configures.
 
-    The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for tests/helpers/simulated_system/sitecustomize.py.
+    The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for
+    tests/helpers/simulated_system/sitecustomize.py.
     """
 
     def __init__(self, folder: Path, disk: image.NodeImage, linux: Path, releases: Releases) -> None:

@@ -1,8 +1,9 @@
 """The raw output of one real attempt per version and stage, and ways to damage it.
 
-``tests/data/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; ``<version>`` is the cell name without
-the distribution (``v1.37.1``, ``v1.37.1+PodLevelResources=false``). Every test that uses :func:`versions` picks up a
-version that is added there. The other folders in ``tests/data/captures/`` are described by the tests that read them.
+``tests/data/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; ``<version>`` is the cell name
+without the distribution (``v1.37.1``, ``v1.37.1+PodLevelResources=false``). Every test that uses :func:`versions` picks
+up a version that is added there. The other folders in ``tests/data/captures/`` are described by the tests that read
+them.
 """
 
 from __future__ import annotations

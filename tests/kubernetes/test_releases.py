@@ -154,7 +154,10 @@ def test_a_build_is_announced_only_if_no_other_source_has_the_binary(tmp_path, m
 def test_a_build_reports_its_progress(tmp_path, monkeypatch):
     monkeypatch.setattr(build, "TICK_S", 0.05)
     messages = []
-    script = f"for i in $(seq {build.PACKAGE_COUNT // 2}); do echo package >&2; done; until [ -e seen ]; do sleep 0.1; done; echo done"
+    script = (
+        f"for i in $(seq {build.PACKAGE_COUNT // 2}); do echo package >&2; done; "
+        "until [ -e seen ]; do sleep 0.1; done; echo done"
+    )
 
     def progress(text):
         messages.append(text)

@@ -112,7 +112,8 @@ lab summary --add FOLDER
 lab summary --html page.html
 lab summary --plots pictures
 lab try app.yaml --real-images
-lab try app.yaml --real-images --duration 120 --image-archive example.com/app:1=app.tar --kernel-parameter cgroup_v1_proc=true
+lab try app.yaml --real-images --duration 120 --image-archive example.com/app:1=app.tar \
+--kernel-parameter cgroup_v1_proc=true
 lab try app.yaml --real-images --image-archive app:dev=app.tar
 lab try web.yaml --host lima-lab
 lab try web.yaml --keep

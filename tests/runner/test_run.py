@@ -140,10 +140,18 @@ class Kubernetes:
     def install(self, node, cell, kubelet, *, user_access, isolated):
         texts = {name: text for name, text in load(cell.version, "class").items() if name not in OWN}
         return Cluster(
-            node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
-            environment=Environment(must_agree={"provider": "local", "engine": "none"}), texts=texts, swap=None,
-            check_node=lambda experiment, is_fresh=False: None, check_processes=lambda force=False: None, has_stopped_process=lambda: False,
-        )  # fmt: skip
+            node=node,
+            cell=cell,
+            kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""),
+            kubelet_unit="",
+            credentials_folder="",
+            environment=Environment(must_agree={"provider": "local", "engine": "none"}),
+            texts=texts,
+            swap=None,
+            check_node=lambda experiment, is_fresh=False: None,
+            check_processes=lambda force=False: None,
+            has_stopped_process=lambda: False,
+        )
 
     def collect_logs(self, node, cluster):
         yield "journal.log", "the node's journal"

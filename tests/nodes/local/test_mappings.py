@@ -20,12 +20,17 @@ def proc(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("release", "node_mib", "text", "is_warning"),
     [
-        (CURRENT, 4096, "over 255 MiB can slow down; to avoid that, run `sudo sysctl -w vm.max_map_count=1048576`", False),
+        (
+            CURRENT,
+            4096,
+            "over 255 MiB can slow down; to avoid that, run `sudo sysctl -w vm.max_map_count=1048576`",
+            False,
+        ),
         (f"{CURRENT}-unpatched", 4096, "can hang", True),
         ("7.2.12-node-lab", 4096, "can hang", True),
         ("7.2.12-node-lab", 255, "enough for most programs", False),
     ],
-)  # fmt: skip
+)
 def test_the_check_says_what_the_limit_does(proc, release, node_mib, text, is_warning):
     check = mappings.check_limit(release, node_mib)
     assert text in check.state

@@ -38,7 +38,11 @@ class RecordingHost:
                 stderr = str(rejection)
         if LOG_STATUS in command.argv:
             http_status = "403 Forbidden" if status else "201 Created"
-            stderr = f'I0115 08:00:00.000000 7 round_trippers.go:632] "Response" verb="POST" url="/" status="{http_status}"\n{stderr}'
+            stderr = (
+                "I0115 08:00:00.000000 7 round_trippers.go:632] "
+                f'"Response" verb="POST" url="/" status="{http_status}"\n'
+                f"{stderr}"
+            )
         return finish_command(self.name, command, self.cluster.clock.now_s, status, stdout.encode(), stderr.encode())
 
     def put(self, files: Mapping[str, Path], *, mode: int) -> None:

@@ -93,7 +93,9 @@ SCENARIOS = {
         cases='stages.dry-run.manifest = "dry-runs.yaml"',
         manifests={
             "quota.yaml": "{apiVersion: v1, kind: ResourceQuota, metadata: {name: pods}, spec: {hard: {pods: 1}}}",
-            "policy.yaml": "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: p}}",
+            "policy.yaml": (
+                "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: p}}"
+            ),
             "../dry-runs.yaml": WEB,
         },
     ),

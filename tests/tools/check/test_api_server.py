@@ -32,15 +32,29 @@ TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": POD}
 MIXED = [
     *yaml.safe_load_all(GAUGES),
     *yaml.safe_load_all((ROOT / "examples/network.yaml").read_text()),
-    {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "safe", "labels": {"pod-security.kubernetes.io/warn": "restricted"}}},
-    {"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "root", "namespace": "safe"}, "template": TEMPLATE},
-    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "test"}, "spec": POD | {"serviceAccountName": "tester", "priorityClassName": "high"}},
+    {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": "safe", "labels": {"pod-security.kubernetes.io/warn": "restricted"}},
+    },
+    {
+        "apiVersion": "v1",
+        "kind": "PodTemplate",
+        "metadata": {"name": "root", "namespace": "safe"},
+        "template": TEMPLATE,
+    },
+    {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "test"},
+        "spec": POD | {"serviceAccountName": "tester", "priorityClassName": "high"},
+    },
     {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "typo"}, "date": {}},
     {"apiVersion": "policy/v1beta1", "kind": "PodDisruptionBudget", "metadata": {"name": "removed"}},
     {"apiVersion": "extensions/v1beta1", "kind": "Ingress", "metadata": {"name": "older"}},
     {"apiVersion": "example.com/v3", "kind": "Gauge", "metadata": {"name": "future"}},
     {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "view"}},
-]  # fmt: skip
+]
 
 
 @pytest.fixture(scope="module")

@@ -77,60 +77,193 @@ def gauge(group, version="v1", size=1):
 CASES = {
     "a valid object": Case({"a.yaml": VALID}, 0, "Passed: 1 of 1 object compared;"),
     "a new rejection": Case({"a.yaml": POLICY}, 1, "NetworkPolicy office (a.yaml:9)"),
-    "three ranges": Case({"a.yaml": write_policy(rest="        - ipBlock: {cidr: 198.51.100.7/24}\n        - ipBlock: {cidr: 203.0.113.9/24}")}, 1, "3 such reasons in all"),
+    "three ranges": Case(
+        {
+            "a.yaml": write_policy(
+                rest="        - ipBlock: {cidr: 198.51.100.7/24}\n        - ipBlock: {cidr: 203.0.113.9/24}"
+            )
+        },
+        1,
+        "3 such reasons in all",
+    ),
     "behind an unknown field": Case({"a.yaml": write_policy(rest="  description: office")}, 1, NEWLY_REJECTED),
     "behind a placeholder in a label": Case({"a.yaml": write_policy(name="a, labels: {v: '${V}'}")}, 1, NEWLY_REJECTED),
-    "behind a placeholder for its namespace": Case({"a.yaml": write_policy(name="a, namespace: '${NS}'")}, 1, NEWLY_REJECTED),
-    "only an unknown field": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 0, 'Rejected by both versions - unknown field "date"'),
-    "an unknown field on one version": Case({"a.yaml": f"{SETTINGS}date: {{}}"}, 1, "Failed: 1 object rejected", f". {ONE}"),
-    "an undecodable object": Case({"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS}, 1, "1 object was never validated"),
-    "a group without a dot": Case({"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'),
-    "a beta API that is off": Case({"a.yaml": write_object("DeviceClass", "card", "resource.k8s.io/v1beta1"), "b.yaml": SETTINGS}, 1, "no matches for kind"),
-    "a group that is off": Case({"a.yaml": write_object("StorageVersion", "a", "internal.apiserver.k8s.io/v1alpha1"), "b.yaml": SETTINGS}, 1, "no API that is on by default"),
-    "a number that is not finite": Case({"a.yaml": f"{SETTINGS}data: {{last: .inf}}", "b.yaml": VALID}, 1, "ConfigMap settings (a.yaml:1): kubectl cannot send"),
-    "the settings of other tools": Case({"a.yaml": VALID, "skaffold.yaml": write_object("Config", "a", "skaffold/v4beta1"), "kind.yaml": "apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster"}, 0, "Passed"),
-    "many CPUs": Case({"a.yaml": write_deployment(container="resources: {requests: {cpu: 64}}")}, 0, "Pods on v1.37.1: 1 Burstable."),
-    "a class under its LimitRange": Case({"a.yaml": EMPTY_BLOCK, "limits.yaml": LIMITS}, 0, "BestEffort becomes Guaranteed"),
+    "behind a placeholder for its namespace": Case(
+        {"a.yaml": write_policy(name="a, namespace: '${NS}'")}, 1, NEWLY_REJECTED
+    ),
+    "only an unknown field": Case(
+        {"a.yaml": f"{SETTINGS}date: {{}}"}, 0, 'Rejected by both versions - unknown field "date"'
+    ),
+    "an unknown field on one version": Case(
+        {"a.yaml": f"{SETTINGS}date: {{}}"}, 1, "Failed: 1 object rejected", f". {ONE}"
+    ),
+    "an undecodable object": Case(
+        {"a.yaml": write_policy(rest="      ports: [{port: 80, endPort: '${LAST}'}]"), "b.yaml": SETTINGS},
+        1,
+        "1 object was never validated",
+    ),
+    "a group without a dot": Case(
+        {"a.yaml": VALID.replace(".k8s.io", ""), "b.yaml": SETTINGS}, 1, 'in version "networking/v1"'
+    ),
+    "a beta API that is off": Case(
+        {"a.yaml": write_object("DeviceClass", "card", "resource.k8s.io/v1beta1"), "b.yaml": SETTINGS},
+        1,
+        "no matches for kind",
+    ),
+    "a group that is off": Case(
+        {"a.yaml": write_object("StorageVersion", "a", "internal.apiserver.k8s.io/v1alpha1"), "b.yaml": SETTINGS},
+        1,
+        "no API that is on by default",
+    ),
+    "a number that is not finite": Case(
+        {"a.yaml": f"{SETTINGS}data: {{last: .inf}}", "b.yaml": VALID},
+        1,
+        "ConfigMap settings (a.yaml:1): kubectl cannot send",
+    ),
+    "the settings of other tools": Case(
+        {
+            "a.yaml": VALID,
+            "skaffold.yaml": write_object("Config", "a", "skaffold/v4beta1"),
+            "kind.yaml": "apiVersion: kind.x-k8s.io/v1alpha4\nkind: Cluster",
+        },
+        0,
+        "Passed",
+    ),
+    "many CPUs": Case(
+        {"a.yaml": write_deployment(container="resources: {requests: {cpu: 64}}")}, 0, "Pods on v1.37.1: 1 Burstable."
+    ),
+    "a class under its LimitRange": Case(
+        {"a.yaml": EMPTY_BLOCK, "limits.yaml": LIMITS}, 0, "BestEffort becomes Guaranteed"
+    ),
     "the LimitRange of another overlay": Case(
         {
-            "base/a.yaml": EMPTY_BLOCK, "base/kustomization.yaml": "resources: [a.yaml]", "dev/kustomization.yaml": "resources: [../base]",
-            "prod/limits.yaml": LIMITS, "prod/kustomization.yaml": "resources: [../base, limits.yaml]",
+            "base/a.yaml": EMPTY_BLOCK,
+            "base/kustomization.yaml": "resources: [a.yaml]",
+            "dev/kustomization.yaml": "resources: [../base]",
+            "prod/limits.yaml": LIMITS,
+            "prod/kustomization.yaml": "resources: [../base, limits.yaml]",
         },
-        0, "Pods on v1.37.1: 2 Burstable, 1 Guaranteed.",
+        0,
+        "Pods on v1.37.1: 2 Burstable, 1 Guaranteed.",
     ),
-    "a pod that Pod Security refuses": Case({"a.yaml": join(RESTRICTED, EMPTY_BLOCK)}, 1, "Failed: 1 pod rejected", f". {ONE}"),
-    "the classes and the account of a pod": Case({"a.yaml": write_deployment(pod="priorityClassName: high, runtimeClassName: kata, serviceAccountName: web")}, 0, "Passed", f". {ONE}"),
-    "a mistyped namespace": Case({"a.yaml": join(write_object("Namespace", "shop"), write_object("ClusterRole", "a", "rbac.authorization.k8s.io/v1"), write_policy(name="a, namespace: shop"))}, 2, "pass -n with one of shop", f". -n shpo {BOTH}"),
-    "a namespace without pods": Case({"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)}, 1, "1 object is in another namespace", f". -n edge {BOTH}"),
+    "a pod that Pod Security refuses": Case(
+        {"a.yaml": join(RESTRICTED, EMPTY_BLOCK)}, 1, "Failed: 1 pod rejected", f". {ONE}"
+    ),
+    "the classes and the account of a pod": Case(
+        {"a.yaml": write_deployment(pod="priorityClassName: high, runtimeClassName: kata, serviceAccountName: web")},
+        0,
+        "Passed",
+        f". {ONE}",
+    ),
+    "a mistyped namespace": Case(
+        {
+            "a.yaml": join(
+                write_object("Namespace", "shop"),
+                write_object("ClusterRole", "a", "rbac.authorization.k8s.io/v1"),
+                write_policy(name="a, namespace: shop"),
+            )
+        },
+        2,
+        "pass -n with one of shop",
+        f". -n shpo {BOTH}",
+    ),
+    "a namespace without pods": Case(
+        {"a.yaml": join(write_policy(name="a, namespace: edge"), EMPTY_BLOCK)},
+        1,
+        "1 object is in another namespace",
+        f". -n edge {BOTH}",
+    ),
     "an empty version": Case({"a.yaml": POLICY}, 2, "has an empty item", f". --versions={OLD},"),
     "nothing to judge": Case({"README.md": POLICY}, 2, "no Kubernetes object is left"),
-    "an unreadable file": Case({"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"),
-    "an unreadable file beside a rejection": Case({"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"),
-    "no definition": Case({"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "1 object lacks its CRD. Passed: 1 of 2 objects"),
+    "an unreadable file": Case(
+        {"locked.yaml": b"\0GITCRYPT\0" + bytes(range(256)), "a.yaml": VALID}, 1, "locked.yaml: not a text file"
+    ),
+    "an unreadable file beside a rejection": Case(
+        {"b.yaml": f"{SETTINGS}data: [", "a.yaml": POLICY}, 1, "1 object newly rejected, 1 part of the input not judged"
+    ),
+    "no definition": Case(
+        {"a.yaml": join(VALID, gauge("none.example", size=".inf"))}, 0, "1 object lacks its CRD. Passed: 1 of 2 objects"
+    ),
     "a definition in each environment": Case(
-        {"prod/a.yaml": join(write_definition("two.example"), gauge("two.example")), "dev/a.yaml": join(write_definition("two.example", "v2"), gauge("two.example", "v2"))},
-        0, "Passed: 4 of 4 objects judged;", f". {ONE}",
+        {
+            "prod/a.yaml": join(write_definition("two.example"), gauge("two.example")),
+            "dev/a.yaml": join(write_definition("two.example", "v2"), gauge("two.example", "v2")),
+        },
+        0,
+        "Passed: 4 of 4 objects judged;",
+        f". {ONE}",
     ),
     "a rejection by the second copy of a definition": Case(
         {
-            "dev/crd.yaml": write_definition("peers.example"), "dev/a.yaml": gauge("peers.example"),
-            "prod/crd.yaml": write_definition("peers.example", size=INT32), "prod/a.yaml": gauge("peers.example"),
+            "dev/crd.yaml": write_definition("peers.example"),
+            "dev/a.yaml": gauge("peers.example"),
+            "prod/crd.yaml": write_definition("peers.example", size=INT32),
+            "prod/a.yaml": gauge("peers.example"),
         },
-        1, "Gauge small (prod/a.yaml:1)",
+        1,
+        "Gauge small (prod/a.yaml:1)",
     ),
-    "conflicting definitions": Case({"a.yaml": join(write_definition("both.example"), write_definition("both.example", size="{type: string}"), gauge("both.example"))}, 0, "1 object has conflicting CRDs"),
-    "a rejection by one of two equally near definitions": Case({"a.yaml": join(write_definition("tie.example"), write_definition("tie.example", size=INT32), gauge("tie.example"))}, 1, NEWLY_REJECTED),
-    "a quoted and an unquoted number": Case({"a.yaml": f"{SETTINGS}data: {{a: 1.10}}", "b.yaml": f"{SETTINGS}data: {{a: '1.10'}}"}, 1, "rejects 1 of 2", f". {ONE}"),
+    "conflicting definitions": Case(
+        {
+            "a.yaml": join(
+                write_definition("both.example"),
+                write_definition("both.example", size="{type: string}"),
+                gauge("both.example"),
+            )
+        },
+        0,
+        "1 object has conflicting CRDs",
+    ),
+    "a rejection by one of two equally near definitions": Case(
+        {
+            "a.yaml": join(
+                write_definition("tie.example"), write_definition("tie.example", size=INT32), gauge("tie.example")
+            )
+        },
+        1,
+        NEWLY_REJECTED,
+    ),
+    "a quoted and an unquoted number": Case(
+        {"a.yaml": f"{SETTINGS}data: {{a: 1.10}}", "b.yaml": f"{SETTINGS}data: {{a: '1.10'}}"},
+        1,
+        "rejects 1 of 2",
+        f". {ONE}",
+    ),
     "an unrendered template": Case({"a.yaml": VALID, "b.yaml.j2": SETTINGS}, 1, "the file is a template"),
     "an impossible namespace": Case({"a.yaml": VALID}, 2, "cannot be a namespace", f". -n shop,web {BOTH}"),
-    "a rejection in a patch": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "office in dev/ (base/a.yaml:9, value in dev/open.yaml:9)"),
-    "a resource in a subdirectory": Case({"kustomization.yaml": "resources: [a/a.yaml]", "a/a.yaml": POLICY}, 1, f"{NEWLY_REJECTED}; 1 of 1"),
-    "a patch that replaces the annotations": Case(
-        {"a.yaml": POLICY, "kustomization.yaml": "resources: [a.yaml]\npatches: [{target: {name: office}, patch: '- {op: add, path: /metadata/annotations, value: {a: b}}'}]"}, 1, "office (a.yaml:9)"
+    "a rejection in a patch": Case(
+        OVERLAY | {"dev/open.yaml": POLICY}, 1, "office in dev/ (base/a.yaml:9, value in dev/open.yaml:9)"
     ),
-    "namesakes in one build": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": write_object("NetworkPolicy", "office", "other.example/v3")}, 1, NEWLY_REJECTED),
+    "a resource in a subdirectory": Case(
+        {"kustomization.yaml": "resources: [a/a.yaml]", "a/a.yaml": POLICY}, 1, f"{NEWLY_REJECTED}; 1 of 1"
+    ),
+    "a patch that replaces the annotations": Case(
+        {
+            "a.yaml": POLICY,
+            "kustomization.yaml": (
+                "resources: [a.yaml]\n"
+                "patches: [{target: {name: office}, patch: '- {op: add, path: /metadata/annotations, value: {a: b}}'}]"
+            ),
+        },
+        1,
+        "office (a.yaml:9)",
+    ),
+    "namesakes in one build": Case(
+        {
+            "kustomization.yaml": "resources: [a.yaml, b.yaml]",
+            "a.yaml": POLICY,
+            "b.yaml": write_object("NetworkPolicy", "office", "other.example/v3"),
+        },
+        1,
+        NEWLY_REJECTED,
+    ),
     "a subchart that its parent turns off": Case(
-        write_chart(rest="dependencies: [{name: app, version: 1.0.0, condition: db}]", a=SETTINGS) | write_chart("app/charts/app", a=POLICY) | {"app/values.yaml": "db: false"}, 1, NEWLY_REJECTED, f"app/charts/app {BOTH}"
+        write_chart(rest="dependencies: [{name: app, version: 1.0.0, condition: db}]", a=SETTINGS)
+        | write_chart("app/charts/app", a=POLICY)
+        | {"app/values.yaml": "db: false"},
+        1,
+        NEWLY_REJECTED,
+        f"app/charts/app {BOTH}",
     ),
     "the kubeVersion of a subchart": Case(
         write_chart() | write_chart("app/charts/old", "kubeVersion: <1.37.0-0", a=VALID), 0, "Passed"
@@ -142,69 +275,189 @@ CASES = {
         NEWLY_REJECTED,
     ),
     "a subchart that needs its parent": Case(
-        write_chart() | write_chart("app/charts/app", a=write_policy("{{ .Values.global.office }}"))
+        write_chart()
+        | write_chart("app/charts/app", a=write_policy("{{ .Values.global.office }}"))
         | {"app/values.yaml": "global: {office: 192.0.2.0/24}"},
-        0, "Passed: 1 of 1", f". --strict {BOTH}",
+        0,
+        "Passed: 1 of 1",
+        f". --strict {BOTH}",
     ),
     "the same value in the defaults and twice in other values": Case(
         OFFICE | {"app/values.yaml": "office: 192.0.2.1/24", "app/prod.yaml": "office: 192.0.2.1/24\nb: 192.0.2.1/24"},
-        1, "value in app/values.yaml:1, app/prod.yaml)",
+        1,
+        "value in app/values.yaml:1, app/prod.yaml)",
     ),
     "an excluded base": Case(OVERLAY | {"dev/open.yaml": POLICY}, 1, "1 of 1 object", f". --exclude /base {BOTH}"),
-    "an excluded resource": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS}, 0, "Passed: 1 of 1", f". --exclude a.yaml {BOTH}"),
-    "the resource of an unused component": Case({"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED),
-    "a generated name": Case(write_chart(a=write_object("ConfigMap", "a{{ randNumeric 9 }}", rest="date: {}")), 0, "1 of 1 object compared; 1 rejected by both"),
-    "broken values with any name": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/prod.yaml": "office: a\n\tb: c"}, 1, "cannot be read. app/prod.yaml"),
-    "an empty kustomization": Case({"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object. next"),
-    "an unused patch": Case({"kustomization.yaml": "resources: [a.yaml]", "a.yaml": VALID, "inject.yaml": write_object("Deployment", "web", "apps/v1")}, 0, "1 object is a patch", f". {ONE}"),
-    "SOPS in a kustomization": Case({"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": VALID, "b.yaml": write_object("Secret", "a", rest=SOPS)}, 0, "1 object is encrypted", f". {ONE}"),
+    "an excluded resource": Case(
+        {"kustomization.yaml": "resources: [a.yaml, b.yaml]", "a.yaml": POLICY, "b.yaml": SETTINGS},
+        0,
+        "Passed: 1 of 1",
+        f". --exclude a.yaml {BOTH}",
+    ),
+    "the resource of an unused component": Case(
+        {"kustomization.yaml": "kind: Component\nresources: [a.yaml]", "a.yaml": POLICY}, 1, NEWLY_REJECTED
+    ),
+    "a generated name": Case(
+        write_chart(a=write_object("ConfigMap", "a{{ randNumeric 9 }}", rest="date: {}")),
+        0,
+        "1 of 1 object compared; 1 rejected by both",
+    ),
+    "broken values with any name": Case(
+        OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/prod.yaml": "office: a\n\tb: c"},
+        1,
+        "cannot be read. app/prod.yaml",
+    ),
+    "an empty kustomization": Case(
+        {"a.yaml": VALID, "next/kustomization.yaml": "resources: []"}, 0, "it renders no object. next"
+    ),
+    "an unused patch": Case(
+        {
+            "kustomization.yaml": "resources: [a.yaml]",
+            "a.yaml": VALID,
+            "inject.yaml": write_object("Deployment", "web", "apps/v1"),
+        },
+        0,
+        "1 object is a patch",
+        f". {ONE}",
+    ),
+    "SOPS in a kustomization": Case(
+        {
+            "kustomization.yaml": "resources: [a.yaml, b.yaml]",
+            "a.yaml": VALID,
+            "b.yaml": write_object("Secret", "a", rest=SOPS),
+        },
+        0,
+        "1 object is encrypted",
+        f". {ONE}",
+    ),
     "a base that its overlay corrects": Case(
-        {"base/a.yaml": POLICY, "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
-        1, "NetworkPolicy office (base/a.yaml:9)",
+        {
+            "base/a.yaml": POLICY,
+            "base/kustomization.yaml": "resources: [a.yaml]",
+            "dev/open.yaml": VALID,
+            "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]",
+        },
+        1,
+        "NetworkPolicy office (base/a.yaml:9)",
     ),
     "a base that its overlay completes": Case(
-        {"base/a.yaml": write_policy("CIDR"), "base/kustomization.yaml": "resources: [a.yaml]", "dev/open.yaml": VALID, "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]"},
-        0, "1 object is an incomplete base", f". {ONE}",
+        {
+            "base/a.yaml": write_policy("CIDR"),
+            "base/kustomization.yaml": "resources: [a.yaml]",
+            "dev/open.yaml": VALID,
+            "dev/kustomization.yaml": "resources: [../base]\npatches: [{path: open.yaml}]",
+        },
+        0,
+        "1 object is an incomplete base",
+        f". {ONE}",
     ),
-    "a remote base": Case({"far/kustomization.yaml": "resources: [https://git.example/base]", "a.yaml": VALID}, 1, "far: the lab does not fetch"),
-    "the capabilities of the cluster": Case(write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared;"),
+    "a remote base": Case(
+        {"far/kustomization.yaml": "resources: [https://git.example/base]", "a.yaml": VALID},
+        1,
+        "far: the lab does not fetch",
+    ),
+    "the capabilities of the cluster": Case(
+        write_chart(budget=BUDGET, legacy=LEGACY), 0, "Passed: 1 of 1 object compared;"
+    ),
     "a kind of a definition among the capabilities": Case(
-        write_chart(a='{{ if .Capabilities.APIVersions.Has "has.example/v1/Gauge" }}\n' + POLICY + "{{ end }}") | {"crds.yaml": write_definition("has.example")}, 1, NEWLY_REJECTED
+        write_chart(a='{{ if .Capabilities.APIVersions.Has "has.example/v1/Gauge" }}\n' + POLICY + "{{ end }}")
+        | {"crds.yaml": write_definition("has.example")},
+        1,
+        NEWLY_REJECTED,
     ),
     "a lowest patch release": Case(write_chart(rest="kubeVersion: '>=1.35.2-0'", a=VALID), 0, "Passed: 1 of 1"),
-    "a highest version": Case(write_chart(rest="kubeVersion: <1.37.0-0", a=VALID) | {"b.yaml": VALID}, 1, "for v1.37.1: chart requires kubeVersion"),
-    "production values": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "NetworkPolicy office with app/values-prod.yaml"),
-    "defaults that do not render alone": Case(OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"),
-    "the values of -f": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"}, 1, NEWLY_REJECTED, f"app -f env/prod.yaml {BOTH}"),
-    "placeholders in the defaults": Case(write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}") | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"}, 0, "1 object is an incomplete base"),
-    "test values that repeat deployed ones": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"}, 1, "with app/values-prod.yaml"),
-    "only test values": Case(OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"}, 1, "value in app/ci/a.yaml:1"),
-    "values next to the chart": Case(OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "prod.yaml": "office: 192.0.2.1/24"}, 1, "with prod.yaml"),
+    "a highest version": Case(
+        write_chart(rest="kubeVersion: <1.37.0-0", a=VALID) | {"b.yaml": VALID},
+        1,
+        "for v1.37.1: chart requires kubeVersion",
+    ),
+    "production values": Case(
+        OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "app/values-prod.yaml": "office: 192.0.2.1/24"},
+        1,
+        "NetworkPolicy office with app/values-prod.yaml",
+    ),
+    "defaults that do not render alone": Case(
+        OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"
+    ),
+    "the values of -f": Case(
+        OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"},
+        1,
+        NEWLY_REJECTED,
+        f"app -f env/prod.yaml {BOTH}",
+    ),
+    "placeholders in the defaults": Case(
+        write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}")
+        | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"},
+        0,
+        "1 object is an incomplete base",
+    ),
+    "test values that repeat deployed ones": Case(
+        OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"},
+        1,
+        "with app/values-prod.yaml",
+    ),
+    "only test values": Case(
+        OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values.yaml": "office: 192.0.2.0/24"},
+        1,
+        "value in app/ci/a.yaml:1",
+    ),
+    "values next to the chart": Case(
+        OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "prod.yaml": "office: 192.0.2.1/24"}, 1, "with prod.yaml"
+    ),
     "a lookup of a custom kind": Case(
-        write_chart(a=SETTINGS, b='{{ if or (lookup "far.example/v1" "Issuer" "" "a") (lookup "far.example/v1" "Issuer" "a" "").items }}\n' + POLICY + "{{ end }}"), 0, "Passed: 1 of 1"
+        write_chart(
+            a=SETTINGS,
+            b='{{ if or (lookup "far.example/v1" "Issuer" "" "a") (lookup "far.example/v1" "Issuer" "a" "").items }}\n'
+            + POLICY
+            + "{{ end }}",
+        ),
+        0,
+        "Passed: 1 of 1",
     ),
     "a definition in another chart": Case(
-        write_chart(a='{{ if .Capabilities.APIVersions.Has "other.example/v1" }}\n' + POLICY + "{{ end }}") | write_chart("operator", crd=write_definition("other.example")), 1, NEWLY_REJECTED
+        write_chart(a='{{ if .Capabilities.APIVersions.Has "other.example/v1" }}\n' + POLICY + "{{ end }}")
+        | write_chart("operator", crd=write_definition("other.example")),
+        1,
+        NEWLY_REJECTED,
     ),
-    "a mistyped namespace beside an object without one": Case({"a.yaml": join(SETTINGS, write_policy(name="a, namespace: shop"))}, 2, "one of shop", f". -n shpo {BOTH}"),
-    "a namespace beside kube-system": Case({"a.yaml": join(SETTINGS, write_object("ConfigMap", "a, namespace: kube-system"))}, 0, "Passed", f". -n shop {BOTH}"),
-    "a complete object with the name of a patch": Case({"kustomization.yaml": "resources: []", "manual/patch-server.yaml": POLICY}, 1, NEWLY_REJECTED),
-    "a template that is off": Case(write_chart(a=SETTINGS, policy="{{ if .Values.on }}\n" + POLICY + "{{ end }}"), 0, "values turn off were not seen"),
+    "a mistyped namespace beside an object without one": Case(
+        {"a.yaml": join(SETTINGS, write_policy(name="a, namespace: shop"))}, 2, "one of shop", f". -n shpo {BOTH}"
+    ),
+    "a namespace beside kube-system": Case(
+        {"a.yaml": join(SETTINGS, write_object("ConfigMap", "a, namespace: kube-system"))},
+        0,
+        "Passed",
+        f". -n shop {BOTH}",
+    ),
+    "a complete object with the name of a patch": Case(
+        {"kustomization.yaml": "resources: []", "manual/patch-server.yaml": POLICY}, 1, NEWLY_REJECTED
+    ),
+    "a template that is off": Case(
+        write_chart(a=SETTINGS, policy="{{ if .Values.on }}\n" + POLICY + "{{ end }}"),
+        0,
+        "values turn off were not seen",
+    ),
     "one template as the argument": Case(write_chart(a=POLICY), 1, NEWLY_REJECTED, f"app/templates/a.yaml {BOTH}"),
-    "a manifest among the files of a chart": Case(write_chart(a=SETTINGS) | {"app/files/a.yaml": POLICY}, 1, NEWLY_REJECTED, f"app app/files/a.yaml {BOTH}"),
-}  # fmt: skip
+    "a manifest among the files of a chart": Case(
+        write_chart(a=SETTINGS) | {"app/files/a.yaml": POLICY}, 1, NEWLY_REJECTED, f"app app/files/a.yaml {BOTH}"
+    ),
+}
 FOLDERS = ROOT / "tests/data/check"
 QUOTING_HELM = ("secret-in-errors", "values-typo")
 HARMED = [
     {"app/a.yaml": POLICY},
     {"app/patch-day.yaml": POLICY},
     {"app/a.yaml": POLICY, "app/kustomization.yaml": "resources: [a.yaml]"},
-    {"app/a.yaml": VALID, "app/b.yaml": POLICY, "app/kustomization.yaml": "resources: [a.yaml]\npatches: [{path: b.yaml}]"},
+    {
+        "app/a.yaml": VALID,
+        "app/b.yaml": POLICY,
+        "app/kustomization.yaml": "resources: [a.yaml]\npatches: [{path: b.yaml}]",
+    },
     {"app/a.yaml": gauge("more.example"), "crds/a.yaml": write_definition("more.example", size=INT32)},
     OFFICE | {"app/values.yaml": "office: 192.0.2.1/24"},
     OFFICE | {"app/values-prod.yaml": "office: 192.0.2.1/24"},
     OFFICE | {"values-prod.yaml": "office: 192.0.2.1/24"},
-]  # fmt: skip
+]
 EXPORT = write_definition("more.example").replace("example}", "example, uid: a}", 1)
 SIBLING = write_chart("blog", a=SETTINGS) | {"blog/values.yaml": "theme: dark", "blog/ci/red.yaml": "theme: red"}
 SIBLING_VALUES = "-f input/blog/ci/red.yaml"

@@ -140,7 +140,9 @@ def test_every_object_of_a_base_and_of_its_overlay_is_judged(read):
     files = {
         "base/kustomization.yaml": "resources: [a.yaml]",
         "base/a.yaml": join(SERVICE, SETTINGS),
-        "prod/kustomization.yaml": "namePrefix: prod-\nresources: [../base, ../shared.yaml]\npatches: [{path: mode.yaml}]",
+        "prod/kustomization.yaml": (
+            "namePrefix: prod-\nresources: [../base, ../shared.yaml]\npatches: [{path: mode.yaml}]"
+        ),
         "prod/mode.yaml": f"{SETTINGS}data: {{mode: fast}}",
         "shared.yaml": write_object("ServiceAccount", "web"),
     }

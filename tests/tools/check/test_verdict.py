@@ -104,7 +104,8 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
     assert text == (
         f"From v1.34.0 to v1.35.0, 2 objects are newly rejected, of 3 objects compared. Newly rejected - {REASON} "
         "Gauge a (a.yaml:5); also: Gauge b (b.yaml:5) "
-        "Not judged - Because the input lacks its CRD. Add the CRDs: kubectl get crds -o yaml > crds.yaml Gauge d (d.yaml:1) "
+        "Not judged - Because the input lacks its CRD. Add the CRDs: kubectl get crds -o yaml > crds.yaml "
+        "Gauge d (d.yaml:1) "
         "Gaps: 1 object lacks its CRD. Correct that before the upgrade. "
         "Failed: 2 objects newly rejected; 3 of 4 objects compared; no pod was judged."
     )
@@ -134,10 +135,22 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((REJECTED, REJECTED), "Both versions reject 1. Rejected by both versions - spec.size", 0),
         ((REJECTED, reject(REWORDED)), "Rejected by both versions - spec.size: Too long", 0),
         ((REJECTED, reject(TOO_LARGE, REWORDED)), "Newly rejected - spec.size: Too long", 1),
-        ((reject(PLACEHOLDER), reject(PLACEHOLDER, TOO_LARGE)), f"Newly rejected - {REASON} Gauge a (a.yaml:5) Rejected by both versions - metadata", 1),
+        (
+            (reject(PLACEHOLDER), reject(PLACEHOLDER, TOO_LARGE)),
+            f"Newly rejected - {REASON} Gauge a (a.yaml:5) Rejected by both versions - metadata",
+            1,
+        ),
         ((reject(UNKNOWN), REJECTED), f"Newly rejected - {REASON}", 1),
-        ((reject(FORBIDDEN), reject(RejectionCause(type="Status 400", text="cannot decode"))), "Newly rejected - cannot decode", 1),
-        ((REJECTED, ACCEPTED), f"1 object is newly accepted, of 1 object compared. Newly accepted - Was rejected: {REASON}", 0),
+        (
+            (reject(FORBIDDEN), reject(RejectionCause(type="Status 400", text="cannot decode"))),
+            "Newly rejected - cannot decode",
+            1,
+        ),
+        (
+            (REJECTED, ACCEPTED),
+            f"1 object is newly accepted, of 1 object compared. Newly accepted - Was rejected: {REASON}",
+            0,
+        ),
         ((REJECTED, ACCEPTED, REJECTED), "From v1.35.0 to v1.36.0, 1 object is newly rejected", 1),
         ((ACCEPTED, REJECTED, REJECTED), "Failed: 1 object newly rejected", 1),
         ((reject(about("a[0].b.c")), reject(about("a[0].b[1].c"))), "1 rejected by both versions", 0),
@@ -155,10 +168,14 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
         ((UNSERVED, ACCEPTED), "1 object is newly accepted", 0),
         ((UNSERVED, UNSERVED), "Gauge a (a.yaml:1): no matches for kind Gaps: 1 object was never validated", 1),
         ((ACCEPTED, REFUSED), "1 object has a CRD that is not served", 1),
-        ((ACCEPTED, FAILED), "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Gaps: 1 object", 1),
+        (
+            (ACCEPTED, FAILED),
+            "without a verdict. Repeat the check. Gauge a (a.yaml:1): v1.35.0: etcd is down Gaps: 1 object",
+            1,
+        ),
         ((ACCEPTED, None), "Incomplete: no answer from v1.35.0; 1 of 1 object judged;", 5),
     ],
-)  # fmt: skip
+)
 def test_what_the_text_says_and_whether_the_check_fails(check, answers, words, code):
     actual, text, document = check(a=answers)
     assert words in text
@@ -168,16 +185,26 @@ def test_what_the_text_says_and_whether_the_check_fails(check, answers, words, c
 @pytest.mark.parametrize(
     ("workload", "pod", "words", "code"),
     [
-        ((ACCEPTED,) * 2, (admit("Burstable"), admit("BestEffort")), "Failed: 1 pod with a lower class; 1 of 1 object", 1),
+        (
+            (ACCEPTED,) * 2,
+            (admit("Burstable"), admit("BestEffort")),
+            "Failed: 1 pod with a lower class; 1 of 1 object",
+            1,
+        ),
         ((ACCEPTED,) * 2, (admit("BestEffort"), admit("Burstable")), "BestEffort becomes Burstable Deployment web", 0),
         ((ACCEPTED,) * 2, (admit("Burstable"), reject(FORBIDDEN)), "Failed: 1 pod newly rejected;", 1),
         ((ACCEPTED,), (reject(FORBIDDEN),), "accepts 1 object, but rejects the pod of 1 workload", 1),
         ((ACCEPTED, REJECTED), (admit("Burstable"), REJECTED), "Failed: 1 object newly rejected; 1 of 1", 1),
         ((reject(PLACEHOLDER),) * 2, (admit("Burstable"), admit("BestEffort")), "1 pod with a lower class", 1),
-        ((reject(UNKNOWN),) * 2, (admit("Burstable", UNKNOWN), admit("BestEffort", UNKNOWN)), "of 1 object compared. Both versions reject 1. Another QoS class", 1),
+        (
+            (reject(UNKNOWN),) * 2,
+            (admit("Burstable", UNKNOWN), admit("BestEffort", UNKNOWN)),
+            "of 1 object compared. Both versions reject 1. Another QoS class",
+            1,
+        ),
         ((UNDEFINED,) * 2, (admit("Burstable"), admit("BestEffort")), "1 pod with a lower class", 1),
     ],
-)  # fmt: skip
+)
 def test_a_pod_adds_its_admission_and_its_class(check, workload, pod, words, code):
     actual, text, _ = check({"web.yaml": write_deployment()}, web=workload, pod=pod)
     assert words in text

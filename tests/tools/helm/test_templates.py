@@ -13,10 +13,18 @@ from tests.helpers.selection import scale_examples
 
 VALUES = b"{up: true, down: false, mode: web, list: [], a: {b.c: false}, r: {limits: {cpu: 1}}}"
 PIECES = [
-    *["{{ if .Values.on }}", "{{- else }}", "{{ end -}}", "{{ range $a := .Values.list }}", "{{ if (eq (not", "{{", "}}"],
+    *[
+        "{{ if .Values.on }}",
+        "{{- else }}",
+        "{{ end -}}",
+        "{{ range $a := .Values.list }}",
+        "{{ if (eq (not",
+        "{{",
+        "}}",
+    ],
     *['{{ define "a" -}}', '{{ define "b" }}', '{{ include "a" . | nindent 2 }}', '{{ template "b" }}', "{{/*", "*/}}"],
     *["\n", "\n", "\n---\n", "  ", "kind: Pod", "spec:", "resources: {}", "containers:"],
-]  # fmt: skip
+]
 
 
 def open_chart(**templates):

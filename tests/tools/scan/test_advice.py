@@ -22,7 +22,7 @@ def find(spec, *, stored=None, **metadata):
 
 
 def test_only_a_burstable_pod_is_advised_to_set_values_at_pod_level():
-    """A Guaranteed pod would lose its exclusive CPUs. A block with only requests over limited containers is affected."""
+    """A Guaranteed pod would lose its exclusive CPUs. A block of only requests over limited containers is affected."""
     assert any("set real" in text for text in find(SMALL).fixes)
     assert not any("set real" in text for text in find(WHOLE).fixes)
     assert any("exclusive CPUs" in text for text in find(WHOLE).no_help)

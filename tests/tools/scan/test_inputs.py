@@ -144,7 +144,8 @@ def config_map(text):
         ),
         "a runner in an ApplicationSet": (
             "apiVersion: argoproj.io/v1alpha1\nkind: ApplicationSet\nspec:\n  template:\n    spec:\n      source:\n"
-            f"        chart: gitlab-runner\n        helm:\n          values: |\n            config: |\n{indented(RUNNER, 14)}",
+            "        chart: gitlab-runner\n        helm:\n          values: |\n"
+            f"            config: |\n{indented(RUNNER, 14)}",
             (None, 13),
         ),
         "quotes in a placeholder": (POD.replace("name: web", 'name: "${a["b"]}"'), (True, 5)),

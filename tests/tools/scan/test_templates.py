@@ -47,15 +47,14 @@ UNSAFE = {
         "        {{- end }}\n"
         "        limits: {{ toJson .Values.b }}\n"
     ),
-    "before another key": "      resources: {}\n      {{- with .Values.a }}\n      {{- toYaml . | nindent 6 }}\n      {{- end }}\n",
-}  # fmt: skip
+    "before another key": (
+        "      resources: {}\n      {{- with .Values.a }}\n      {{- toYaml . | nindent 6 }}\n      {{- end }}\n"
+    ),
+}
 SAFE = {
     "with": "      {{- with .Values.p }}\n      resources: {{- toYaml . | nindent 8 }}\n      {{- end }}\n",
     "with below": (
-        "      {{- with .Values.p }}\n"
-        "      resources:\n"
-        "        {{- toYaml . | nindent 8 }}\n"
-        "      {{- end }}\n"
+        "      {{- with .Values.p }}\n      resources:\n        {{- toYaml . | nindent 8 }}\n      {{- end }}\n"
     ),
     "if": "      {{- if .Values.p }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
     "else if": (
@@ -75,13 +74,9 @@ SAFE = {
         "          {{- toYaml .Values.l | nindent 10 }}\n"
     ),
     "one line guard": (
-        "      {{- with .Values.p }}{{ if . }}\n"
-        "      resources: {{ toYaml . }}\n"
-        "      {{- end }}{{ end }}\n"
+        "      {{- with .Values.p }}{{ if . }}\n      resources: {{ toYaml . }}\n      {{- end }}{{ end }}\n"
     ),
-    "column 0": (
-        "{{- with .Values.p }}\n      resources:\n{{ toYaml . | indent 8 }}\n{{- end }}\n"
-    ),
+    "column 0": ("{{- with .Values.p }}\n      resources:\n{{ toYaml . | indent 8 }}\n{{- end }}\n"),
     "guard at column 0": "      resources:\n{{- with .Values.p }}\n{{ toYaml . | indent 8 }}\n{{- end }}\n",
     "not empty": "      {{- if not (empty .Values.p) }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
     "and": "      {{- if and .Values.a .Values.p }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
@@ -109,17 +104,29 @@ SAFE = {
         "      {{- end }}\n"
         "      {{- toYaml .Values.other | nindent 6 }}\n"
     ),
-    "else of not": "      resources: {{ if not .Values.p }}{limits: {cpu: 1}}{{ else }}{{ toJson .Values.p }}{{ end }}\n",
-    "fail": '      resources:\n        limits:\n{{ if .Values.a }}\n          cpu: 1\n{{ else }}\n{{ fail "no" }}\n{{ end }}\n',
+    "else of not": (
+        "      resources: {{ if not .Values.p }}{limits: {cpu: 1}}{{ else }}{{ toJson .Values.p }}{{ end }}\n"
+    ),
+    "fail": (
+        "      resources:\n"
+        "        limits:\n"
+        "{{ if .Values.a }}\n"
+        "          cpu: 1\n"
+        "{{ else }}\n"
+        '{{ fail "no" }}\n'
+        "{{ end }}\n"
+    ),
     "dot below a condition": (
         "      {{- with .Values.p }}\n"
         '      resources: {{ if kindIs "string" . }}{{ tpl . $ }}{{ else }}{{ toJson . }}{{ end }}\n'
         "      {{- end }}\n"
     ),
-    "a key of the value": "      {{- if .Values.p.limits }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
+    "a key of the value": (
+        "      {{- if .Values.p.limits }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n"
+    ),
     "an include": '      resources: {{ include "r" . }}\n',
     "none": "      nodeSelector: {{ toYaml .Values.nodeSelector }}\n",
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("order", ["before", "after"])

@@ -35,7 +35,8 @@ def test_the_node_fits_the_overhead_and_the_huge_pages():
 
 def test_quotas_and_pod_security_apply_only_in_the_quota_namespace(tmp_path):
     text = """
-    - {apiVersion: v1, kind: Namespace, metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: baseline, x: y}}}
+    - {apiVersion: v1, kind: Namespace, \
+metadata: {name: a, labels: {pod-security.kubernetes.io/enforce: baseline, x: y}}}
     - {apiVersion: v1, kind: ResourceQuota, metadata: {namespace: a}}
     - {apiVersion: v1, kind: Pod, metadata: {namespace: b}, spec: &spec {containers: [{name: a}]}}
     - {apiVersion: apps/v1, kind: Deployment, metadata: {namespace: a}, spec: {replicas: 4, template: {spec: *spec}}}

@@ -1,4 +1,4 @@
-"""The whole life of a pod: its start, its restarts and its shutdown. tests/data/captures/life/pods.yaml has the pods."""
+"""The whole life of a pod: its start, restarts and shutdown. tests/data/captures/life/pods.yaml has the pods."""
 
 import json
 from dataclasses import replace

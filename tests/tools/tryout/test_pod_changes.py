@@ -67,7 +67,8 @@ def test_a_higher_class_is_listed_and_passes(capsys):
 
     text = " ".join(capsys.readouterr().out.split())
     assert text.startswith(
-        "From v1.36.5 to v1.37.1, 1 pod gets another class, of 0 objects compared. On the nodes, 1 pod has the same class and cgroup settings. "
+        "From v1.36.5 to v1.37.1, 1 pod gets another class, of 0 objects compared. "
+        "On the nodes, 1 pod has the same class and cgroup settings. "
         "Another QoS class - BestEffort becomes Burstable Pod range-pod-empty ("
     )
     assert "oom_score_adj: 1000 → 993" in text

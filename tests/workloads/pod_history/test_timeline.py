@@ -185,7 +185,11 @@ def test_the_events_of_a_pod_without_logs(pod, expected):
             "resize",
             4,
             Kind.RESIZE_FAILED,
-            'Error: cannot decrease memory limits: [attempting to set pod memory limit (20971520) below current usage (53297152), attempting to set container "main" memory limit (20971520) below current usage (53297152)]',
+            (
+                "Error: cannot decrease memory limits: "
+                "[attempting to set pod memory limit (20971520) below current usage (53297152), "
+                'attempting to set container "main" memory limit (20971520) below current usage (53297152)]'
+            ),
             "",
         ),
         ("oom", 2, Kind.OOM_KILL, "", "2-kernel.log:115"),
