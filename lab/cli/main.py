@@ -33,17 +33,6 @@ GC_THRESHOLD = 500_000
 LONG_RUNNING = ("run", "bisect")
 """These keep Python's own threshold, so that their garbage does not pile up."""
 COMMANDS = {
-    "Before an upgrade": {
-        "check": ("check:check", "Will an upgrade reject your manifests? Needs Linux, but no node."),
-    },
-    "Am I affected?": {
-        "scan": ("scan:scan", "Do your pods have the QoS bug of 1.34 to 1.36? Needs only Python."),
-        "cure": ("cure:cure", "Print a mitigation that gives new pods the right QoS class."),
-    },
-    "What do my pods get?": {
-        "why": ("why:why", "Which QoS class and cgroup settings, and why? Needs only Python."),
-        "try": ("try_pods:try_pod", "What does a real kubelet do with your manifests? Needs a node."),
-    },
     "Measure": {
         "run": ("run:run", "Measure an experiment on temporary nodes, and judge its claims."),
         "plan": ("run:plan", "Show what `lab run` would do: versions, stages, minutes, cost."),
@@ -51,10 +40,17 @@ COMMANDS = {
         "new": ("new:new", "Create an experiment with claims and a pod."),
     },
     "Read results": {
-        "summary": ("results:summary", "Write results/summary.md and print the conclusion."),
+        "summary": ("results:summary", "Write results/summary.md and print the table of results."),
         "diff": ("diff:diff", "Compare two versions, two sets of results, or published numbers."),
         "export": ("results:export", "Write every measured value to a CSV file."),
         "judge": ("results:judge", "Judge all stored results against the current claims."),
+    },
+    "Your own manifests": {
+        "check": ("check:check", "Will an upgrade reject your manifests? Needs Linux, but no node."),
+        "try": ("try_pods:try_pod", "What does a real kubelet do with your manifests? Needs a node."),
+        "why": ("why:why", "Which QoS class and cgroup settings, and why? Needs only Python."),
+        "scan": ("scan:scan", "Do your pods have the QoS bug of 1.34 to 1.36? Needs only Python."),
+        "cure": ("cure:cure", "Print a mitigation that gives new pods the right QoS class."),
     },
     "Nodes": {
         "doctor": ("doctor:doctor", "Check the prerequisites of `lab run`, and suggest fixes."),

@@ -2,10 +2,12 @@
 
 import re
 import shlex
+import shutil
 
 import pytest
 
-from lab.cli.main import main
+from lab.cli.main import COMMANDS, main
+from lab.terminal import console
 from tests.helpers.captures import ROOT
 from tests.helpers.stored_files import find_files
 
@@ -85,3 +87,23 @@ def test_the_readme_tries_files_that_exist():
     files = [command[1] for command in list_readme_commands() if command[0] == "try"]
     assert files
     assert all((ROOT / file).exists() for file in files)
+
+
+def test_the_readmes_table_is_what_the_lab_prints_for_the_reference(tmp_path, monkeypatch, capfd):
+    versions, shown = re.search(r"\$ lab run --versions (\S+)\n\.\.\.\n(.*?)\.\.\.\n```", README, re.DOTALL).groups()
+    for version in versions.split(","):
+        cell = f"_reference/upstream-{version}"
+        shutil.copytree(ROOT / "results" / cell, tmp_path / cell)
+    monkeypatch.setattr(console, "PIPED_COLUMNS", GITHUB_COLUMNS)
+
+    assert main(["summary", str(ROOT), "--results", str(tmp_path)]) == 0
+
+    printed = "".join(f"{line.rstrip()}\n" for line in capfd.readouterr().out.splitlines())
+    assert "What happens" in shown
+    assert shown in printed
+
+
+def test_the_index_has_the_order_of_the_help():
+    topics = re.findall(r"^\| ([^|]+) \| \[", (ROOT / "docs/README.md").read_text(), re.MULTILINE)
+    assert topics[: len(COMMANDS)] == list(COMMANDS)
+    assert next(iter(COMMANDS[topics[0]])) == "run"

@@ -34,6 +34,8 @@ def run(cloud, tmp_path):
         argv += ["--quick", "--quiet", "--results", str(tmp_path / "results"), *flags]
         env = os.environ | {"DIGITALOCEAN_TOKEN": TOKEN, "LAB_DIGITALOCEAN_API": api}
         env |= {"LAB_ARTIFACTS": str(tmp_path), "LAB_CACHE": str(tmp_path / "cache")}
+        # A background job inherits an ignored SIGINT.
+        argv = ["env", "--default-signal=INT", *argv]
         process = subprocess.Popen(argv, cwd=ROOT, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         cloud.on_droplet_created = lambda *_: on_created(process)
         output, errors = process.communicate(timeout=120)
