@@ -35,7 +35,8 @@ def read_readme_commands():
     blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
     on_droplets = next(block for block in blocks if "DIGITALOCEAN_TOKEN" in block)
     together = next(block for block in blocks if "lab summary" in block)
-    full_run, one_stage, summary, _ = re.findall(r"^lab [^#\n]*[^#\s]", together, re.MULTILINE)
+    one_stage, summary = re.findall(r"^lab [^#\n]*[^#\s]", together, re.MULTILINE)
+    (full_run,) = re.findall(r"^\$ (lab run .*)", (ROOT / "README.md").read_text(), re.MULTILINE)
     assert full_run in on_droplets
     return f"{on_droplets}{one_stage}\n{summary}\n"
 

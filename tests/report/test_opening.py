@@ -23,9 +23,7 @@ CLAIMS = history.read(ROOT / "CLAIM.md")
 AFFECTED = "v1.34.12"
 FIXED = "v1.37.1"
 FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
-FIX_OFF_OPENING = (
-    "On Kubernetes 1.37 with the fix off an empty resources: {} next to its containers makes a pod BestEffort."
-)
+FIX_OFF_OPENING = "On Kubernetes 1.37 with the fix off an empty pod-level resources: {} makes a pod BestEffort."
 
 
 @pytest.fixture(scope="module")

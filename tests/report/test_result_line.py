@@ -38,7 +38,7 @@ def describe(version, stage, given, *, problem="", warning=""):
 @pytest.mark.parametrize(
     ("version", "stage", "finding"),
     [
-        (OLD, "class", "On Kubernetes 1.34 an empty resources: {} next to its containers makes a pod BestEffort."),
+        (OLD, "class", "On Kubernetes 1.34 an empty pod-level resources: {} makes a pod BestEffort."),
         (NEW, "kernel", "On 1.37 a pod with an empty resources: {} has the settings of the same pod without it."),
     ],
 )

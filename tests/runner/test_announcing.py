@@ -13,7 +13,7 @@ from lab.terminal.progress import TerminalDisplay
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
 RESULT = "the class stage ended with 3 claims held. On Kubernetes"
-AFFECTED = f"v1.34.12: {RESULT} 1.34 an empty resources: {{}} next to its containers makes a pod BestEffort."
+AFFECTED = f"v1.34.12: {RESULT} 1.34 an empty pod-level resources: {{}} makes a pod BestEffort."
 FIXED = f"v1.37.1: {RESULT} 1.37 a pod with an empty resources: {{}} gets the class that its containers ask for."
 
 
