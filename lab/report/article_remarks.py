@@ -18,7 +18,7 @@ RULE = (
     f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
     f"or by {SHARE_NOISE * 100:.0f} percentage points; all else in this table must be equal."
 )
-STAGE_TABLES = "The tables of the stages show the article's value only where it is not exactly the same."
+STAGE_TABLES = "In the tables of the stages, a value without a remark equals the article's, or the article lacks it."
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {
     "vcpus": "number of CPUs",

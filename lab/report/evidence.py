@@ -40,7 +40,10 @@ def build_gates_table(attempt: Reading) -> Table:
             else:
                 state = UNKNOWN
             entries.append(Entry((gate, title), state))
-    return Table(("Feature gate", "Reported by"), entries, "explanation", caption=GATES_CAPTION)
+    caption = (
+        f"{GATES_CAPTION}. In k3s, both components are one process" if attempt.cell.distro == "k3s" else GATES_CAPTION
+    )
+    return Table(("Feature gate", "Reported by"), entries, "explanation", caption=caption)
 
 
 def quote_rankings(comparison: StageTable) -> list[Quotation]:
@@ -49,16 +52,18 @@ def quote_rankings(comparison: StageTable) -> list[Quotation]:
     for attempt in comparison.attempts:
         if isinstance(attempt.observation, Evictions):
             for entry in attempt.observation.repetitions:
-                rankings.append((entry.first_ranking, (attempt, entry.repetition)))
+                if entry.first_ranking is not None:
+                    rankings.append((entry.first_ranking, (attempt, entry.repetition)))
     quotations = []
-    for ranking, repetitions in group_pairs(rankings).items():
+    for repetitions in group_pairs(rankings).values():
         attempt, number = repetitions[0]
         line = _find_first_ranking(attempt, number)
-        if ranking is None or not line:
+        if not line:
             continue
         caption = f"The kubelet's first ranking on {name_in_sentence(attempt.cell)}, from its log."
         if len(rankings) > 1:
-            caption += f" The stage's pods had this order in {len(repetitions)} of {len(rankings)} repetitions."
+            share = f"{len(repetitions)} of {len(rankings)} repetitions"
+            caption += f" The stage's pods had this order in {share} with a complete ranking, on all measured versions."
         quotations.append(Quotation(caption=caption, line=line))
     return quotations
 

@@ -235,4 +235,4 @@ def test_a_missing_ranking_is_not_counted(readings):
     attempt = pick(readings, "eviction")
     first, *others = attempt.observation.repetitions
     observation = replace(attempt.observation, repetitions=(replace(first, first_ranking=None), *others))
-    assert "in 2 of 3 repetitions" in summary.render(*analyse([replace(attempt, observation=observation)]))
+    assert "in 2 of 2 repetitions" in summary.render(*analyse([replace(attempt, observation=observation)]))

@@ -32,8 +32,8 @@ RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
 """Versions whose shares differ by at most the larger of these two are shown as one range."""
 WEIGHTS_CAPTION = (
-    "The weights while each pod competed with the neighbour. "
-    "The kernel divides the CPU between the QoS slices first, and then between the pods of a slice"
+    "The weights while each pod ran next to the neighbour. "
+    "The kernel divides the CPU between the QoS slices and the Guaranteed pods first, and then within a slice"
 )
 MARKERS = "oDs^v"
 
