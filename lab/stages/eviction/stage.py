@@ -17,7 +17,7 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, NodeError, NodeFault, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
-from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
+from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
@@ -28,9 +28,9 @@ from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
 from lab.stages.common import displacement
-from lab.stages.common.context import RunningPod, StageContext
+from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
-from lab.stages.eviction import headroom, working_sets
+from lab.stages.eviction import headroom, hog, working_sets
 from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
@@ -49,8 +49,6 @@ SYSTEM_USAGE_MIB = 300
 LARGEST_NODE_MIB = 1 << 20
 """Stands for the size of a remote node in the plan, so that a percentage is refused only if it suits no node."""
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
-SPARED_HOLD_S = 30
-"""How long the pressure lasts once only critical pods are left: three rounds in which the kubelet can spare them."""
 
 
 def validate(stage: str, setup: Setup) -> None:
@@ -201,7 +199,8 @@ def collect(stage: str, ctx: StageContext) -> None:
                 working_sets.wait(ctx, started, sizes_mib, number)
             ctx.wait_deleted(["probe"])
             pod_list = _save_state_before(ctx, number, room)
-        _run_hog(ctx, started, find_critical_pods(pod_list), threshold, number)
+        _report(ctx, number, "memory pressure", 0.35)
+        hog.press(ctx, started, find_critical_pods(pod_list), threshold, number)
 
 
 def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
@@ -259,36 +258,6 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
             pods[pod["metadata"]["name"]] = pod
     headroom.check_not_evicted(pods, ctx.cluster.node, room)
     return text
-
-
-def _run_hog(
-    ctx: StageContext, started: Mapping[str, RunningPod], critical: set[str], threshold: Threshold, number: int
-) -> None:
-    """Keep the node below the threshold until only critical pods are left."""
-    _report(ctx, number, "memory pressure", 0.35)
-    cursor = ctx.get_journal_cursor()
-    args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
-    evictable = {name: pod.uid for name, pod in started.items() if f"{NAMESPACE}/{name}" not in critical}
-    target_mib = min(ctx.params["target_mib"], threshold.target_mib)
-    floor_mib = min(ctx.params["floor_mib"], target_mib // 2)
-    # The memory of an evicted pod can end the pressure for a moment, which restarts the grace period.
-    deadline_s = ctx.params["deadline_s"] + len(evictable) * (threshold.grace_s + threshold.pod_grace_s)
-    hold_s = ctx.params["hold_s"]
-    if len(evictable) < len(started):
-        hold_s = SPARED_HOLD_S + threshold.grace_s
-        deadline_s += hold_s
-    args += [f"target_mib={target_mib}", f"floor_mib={floor_mib}", f"deadline_s={deadline_s}", f"hold_s={hold_s}"]
-    args += [f"{name}={uid}" for name, uid in evictable.items()]
-    limit_s = deadline_s + hold_s + 90.0
-    _, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit_s)
-    if problem:
-        ctx.progress(f"repetition {number}: {problem}")
-    ctx.save(f"{number}-kubelet.log", ctx.read_journal(cursor, unit=ctx.cluster.kubelet_unit))
-    ctx.save(f"{number}-kernel.log", ctx.read_journal(cursor, unit=None))
-    ctx.save(f"{number}-pods-after.json", ctx.kubectl.get_text("pods", "-A"))
-    ctx.save(f"{number}-node-after.json", ctx.get_node_json())
-    warnings = ctx.kubectl.get_text("events", "-A", "--field-selector", "type=Warning")
-    ctx.save(f"{number}-events.json", warnings)
 
 
 def params(options: Options) -> dict[str, Any]:
