@@ -106,6 +106,8 @@ class Press(TomlTable, frozen=True):
     """Memory pressure that leaves the quantity ``available`` on the node."""
 
     available: str | int | float
+    once: bool = False
+    """Whether the hog keeps its first amount, and leaves what is freed later to the node."""
 
 
 class Exec(TomlTable, frozen=True):
@@ -205,6 +207,7 @@ class StageSettings(TomlTable, frozen=True):
     manifest: str | None = None
     duration_s: Annotated[float, Meta(ge=1, le=86400, description="a number of seconds from 1 to 86400")] = 30.0
     sequential: bool = False
+    default_quota: bool = True
 
 
 class NodeSettings(TomlTable, frozen=True):
