@@ -11,7 +11,7 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.claims.reads import find_unknown_choices
+from lab.claims.reads import find_unknown_choices, list_named_pods
 from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
@@ -69,6 +69,8 @@ def judge(
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
     shape = stage.record.describe({})
+    measured = None if view is None else stage.use.read_pods(raw, view)
+    additions = () if view is None else stage.use.read_additions(raw, observation)
     judgements = []
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
@@ -79,12 +81,23 @@ def judge(
             judgements.append(language.judge(claim, cell, None, _join_reasons(errors)))
         else:
             judgement = language.judge(claim, cell, view, cause)
+            if measured is not None:
+                absent = [name for name in list_named_pods(claim, shape) if name not in measured]
+                judgement = _require_pods(judgement, absent, stage)
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
-            warning = write_warning(claim, stage, pods, steps)
+            warning = write_warning(claim, stage, pods, steps, additions)
             judgements.append(add_warning(judgement, warning))
     return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
+
+
+def _require_pods(judgement: Judgement, absent: Sequence[str], stage: Stage) -> Judgement:
+    """A pod that never ran is never evicted, which says nothing about Kubernetes."""
+    if not absent or judgement.verdict is Verdict.UNKNOWN:
+        return judgement
+    reason = f"the {stage.name} stage measured no pod {' or '.join(absent)}: add it to {stage.pod_list} in cases.toml"
+    return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason)
 
 
 def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:

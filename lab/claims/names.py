@@ -9,7 +9,7 @@ from typing import TypeGuard
 from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
 from lab.claims.reads import find_unknown_choices
-from lab.stages.common.declarations import Choices, Each, Shape
+from lab.stages.common.declarations import Choices, Each, PodNames, Shape
 
 Variables = Mapping[str, Shape]
 
@@ -81,7 +81,7 @@ def _select(node: ast.Attribute | ast.Subscript, shape: Shape, errors: list[str]
         if isinstance(node, ast.Attribute):
             errors.append(f"{ast.unparse(node.value)} has no {key}; write {key!r} in {ast.unparse(node.value)}")
         return None
-    if shape is None or key is None:
+    if shape is None or key is None or isinstance(shape, PodNames):
         return None
     if key in shape:
         return shape[key]

@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
-from lab.stages.common.declarations import Choices, Each, RecordShape, Shape
+from lab.stages.common.declarations import Choices, Each, PodNames, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""
@@ -24,11 +24,15 @@ class Read:
     step: str | None = None
     pod: str | None = None
     container: str | None = None
+    is_counted: bool = False
+    """Whether the claim asks how many or which pods this list has."""
+    length: int = 0
+    """The length of the list with which the claim compares it, if any. A list of all pods states only an order."""
 
     @property
     def value(self) -> str:
         """The name under which substitutions declare it, such as ``pod.restarts``."""
-        return f"{self.owner}.{self.name}"
+        return f"{self.owner}.len({self.name})" if self.is_counted else f"{self.owner}.{self.name}"
 
     def enter(self, kind: str, key: str | None) -> Read:
         """Return the place of a member of a collection."""
@@ -56,7 +60,16 @@ class _List:
     items: _Options
 
 
-_Options: TypeAlias = "list[_Part | _List | Choices | str | None]"
+@dataclass(frozen=True, slots=True)
+class _Pods:
+    """Names of pods from ``read``: a list of lists at a ``depth`` of 2, and one name at 0."""
+
+    read: Read
+    depth: int
+    is_slice: bool = False
+
+
+_Options: TypeAlias = "list[_Part | _List | _Pods | Choices | str | None]"
 """What an expression may evaluate to. A string is a constant, and None is anything that holds no further values.
 
 Choices stand for both such a list and its items.
@@ -71,6 +84,11 @@ def list_reads(claim: Claim, shape: Mapping[str, Shape]) -> list[Read]:
 def find_unknown_choices(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
     """Describe every text that a claim compares with fixed words, and that is none of them."""
     return list(dict.fromkeys(_search(claim, shape).errors))
+
+
+def list_named_pods(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
+    """Return the pods that a claim names, as in ``pods['web']`` or ``'web' not in orders[0]``."""
+    return list(dict.fromkeys(_search(claim, shape).pods))
 
 
 def _search(claim: Claim, shape: Mapping[str, Shape]) -> _Finder:
@@ -95,6 +113,7 @@ class _Finder:
     def __init__(self, view: _Part) -> None:
         self.reads: list[Read] = []
         self.errors: list[str] = []
+        self.pods: list[str] = []
         self._view = view
 
     def resolve(self, node: ast.AST, variables: Mapping[str, _Options]) -> _Options:
@@ -110,7 +129,7 @@ class _Finder:
                 return self._select(self.resolve(node.value, variables), [node.attr])
             case ast.Subscript(slice=ast.Slice()):
                 self.resolve(node.slice, variables)
-                return self.resolve(node.value, variables)
+                return _slice(self.resolve(node.value, variables))
             case ast.Subscript():
                 containers = self.resolve(node.value, variables)
                 keys = self.resolve(node.slice, variables)
@@ -124,6 +143,8 @@ class _Finder:
                 return self.resolve(node.body, variables) + self.resolve(node.orelse, variables)
             case ast.Call(func=ast.Name(id="len" | "list" | "sorted" | "min" | "max" as function)):
                 items = self._iterate_arguments(node, variables)
+                if function in ("len", "sorted"):
+                    self._count(items, depth=0)
                 return [_List(items)] if function in ("list", "sorted") else [None, *_list_words(items)]
             case ast.Compare(ops=[ast.In() | ast.NotIn()]):
                 self._resolve_membership(node, variables)
@@ -136,17 +157,32 @@ class _Finder:
             operands += options
         if isinstance(node, ast.Compare | ast.Call):
             self._check_choices(operands)
+            self._compare_lists(operands)
         is_joined = isinstance(node, ast.BinOp | ast.BoolOp)
         return [None, *_list_joined(operands)] if is_joined else [None]
 
     def _check_choices(self, operands: _Options) -> None:
         words = _list_words(operands)
         texts = [word for word in words if isinstance(word, str)]
+        if any(isinstance(word, _Pods) for word in words):
+            self.pods += filter(None, texts)
         for choices in words:
             if isinstance(choices, Choices):
                 available = ", ".join(map(repr, choices.names))
                 unknown = [text for text in texts if text not in choices.names]
                 self.errors += [f"unknown {choices.kind} {text!r}; available: {available}" for text in unknown]
+
+    def _count(self, options: _Options, depth: int, length: int = 0) -> None:
+        """Record that the claim depends on which pods are in a list, and not only on its first ones."""
+        for option in options:
+            if isinstance(option, _Pods) and option.depth == depth and not option.is_slice:
+                self.reads.append(replace(option.read, is_counted=True, length=length))
+
+    def _compare_lists(self, operands: _Options) -> None:
+        lengths = [length for option in operands for length in _measure_literals(option)]
+        for length in lengths:
+            self._count(operands, 1, length)
+            self._count(operands, 2, length)
 
     def read_all(self, options: _Options) -> None:
         """Record everything that comparing these would read."""
@@ -170,18 +206,28 @@ class _Finder:
 
     def _resolve_comprehension(self, node: ast.ListComp | ast.GeneratorExp, outer: Mapping[str, _Options]) -> _Options:
         variables = dict(outer)
+        iterables: _Options = []
         for clause in node.generators:
             iterable = self.resolve(clause.iter, variables)
             variables[ast.unparse(clause.target)] = self._iterate(iterable)
+            iterables += iterable
             for test in clause.ifs:
                 self.resolve(test, variables)
-        return [_List(self.resolve(node.elt, variables))]
+        items = self.resolve(node.elt, variables)
+        if not any(isinstance(item, _Pods) for item in items):
+            self._count(iterables, depth=1)
+        return [_List(items)]
 
     def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
         keys = self.resolve(node.left, variables)
         self.read_all(keys)
         containers = self.resolve(node.comparators[0], variables)
+        if any(isinstance(option, _Pods) and not option.depth for option in containers):
+            # It looks for a part of a name.
+            return
         self._check_choices(keys + containers)
+        self._count(containers, depth=1)
+        self._compare_lists(keys + containers)
         for option in containers:
             if isinstance(option, _Part) and not _is_list(option):
                 self._select([option], keys)
@@ -191,7 +237,7 @@ class _Finder:
     def _iterate(self, options: _Options) -> _Options:
         items: _Options = []
         for option in options:
-            if isinstance(option, _List) or (isinstance(option, _Part) and _is_list(option)):
+            if isinstance(option, _List | _Pods) or (isinstance(option, _Part) and _is_list(option)):
                 items += self._select([option], [None])
             elif isinstance(option, Choices):
                 items.append(option)
@@ -206,6 +252,8 @@ class _Finder:
         for option in options:
             if isinstance(option, _List):
                 selected += option.items
+            elif isinstance(option, _Pods):
+                selected.append(replace(option, depth=option.depth - 1) if option.depth else None)
             elif isinstance(option, _Part):
                 for key in keys:
                     name = key if isinstance(key, str) else None
@@ -218,6 +266,10 @@ class _Finder:
         shape = part.shape
         if isinstance(shape, Each):
             place = part.place.enter(shape.kind, key)
+            if shape.kind.endswith("pod") and key is not None:
+                self.pods.append(key)
+            if isinstance(shape.item, PodNames):
+                return [_Pods(place, shape.item.depth)]
             if shape.item is None or isinstance(shape.item, Choices):
                 return [shape.item]
             return [_Part(shape.item, place)]
@@ -230,8 +282,12 @@ class _Finder:
             elif isinstance(child, Each) and child.kind in ("", *OWNERS):
                 selected.append(_Part(child, part.place))
             else:
-                self.reads.append(replace(part.place, name=name))
-                selected.append(child if isinstance(child, Choices) else None)
+                read = replace(part.place, name=name)
+                self.reads.append(read)
+                if isinstance(child, PodNames):
+                    selected.append(_Pods(read, child.depth))
+                else:
+                    selected.append(child if isinstance(child, Choices) else None)
         return selected
 
     def _select_api_field(self, parent: Read, name: str, shape: Shape) -> _Part | None:
@@ -242,13 +298,32 @@ class _Finder:
         return _Part(shape, place) if isinstance(shape, ApiShape | Each) else None
 
 
+def _slice(options: _Options) -> _Options:
+    sliced: _Options = []
+    for option in options:
+        if isinstance(option, _Pods):
+            sliced.append(replace(option, is_slice=option.depth == 1) if option.depth else None)
+        else:
+            sliced.append(option)
+    return sliced
+
+
+def _measure_literals(option: object) -> list[int]:
+    """Return the length of every list of texts in a list that the claim builds."""
+    if not isinstance(option, _List):
+        return []
+    if any(isinstance(item, str) for item in option.items):
+        return [len(option.items)]
+    return [length for item in option.items for length in _measure_literals(item)]
+
+
 def _list_words(options: _Options) -> _Options:
-    """Return the constants and the choices, also those in lists."""
+    """Return the constants, the choices and the pods, also those in lists."""
     words: _Options = []
     for option in options:
         if isinstance(option, _List):
             words += _list_words(option.items)
-        elif isinstance(option, str | Choices):
+        elif isinstance(option, str | Choices | _Pods):
             words.append(option)
     return words
 
@@ -257,7 +332,8 @@ def _list_joined(operands: _Options) -> _Options:
     """Return the words of lists that ``+`` or ``or`` combines. The sum of two texts is another text."""
     lists: _Options = [operand for operand in operands if isinstance(operand, _List | Choices)]
     words = _list_words(lists)
-    return [_List(words)] if words else []
+    pods: _Options = [operand for operand in operands if isinstance(operand, _Pods) and operand.depth]
+    return [_List(words), *pods] if words else pods
 
 
 def _is_list(part: _Part) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from lab.experiment import HELPERS, POD_TEMPLATE, Experiment
+from lab.experiment import HELPERS, Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.declarations import Keys, Shape
@@ -24,7 +24,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
     pods = []
     containers: list[str] = []
     for name, case in experiment.cases.items():
-        if name not in HELPERS and case.template == POD_TEMPLATE:
+        if name not in HELPERS and case.is_pod:
             # Only a step makes a pod static.
             pods.append(experiment.name_pod(name) if stage == "steps" else name)
             containers += case.containers

@@ -149,7 +149,6 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
     """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
     from lab.stages.common.admission import format_substitutions
-    from lab.stages.written import list_used_pods
 
     if not plan.cells:
         return ["Nothing is missing."]
@@ -166,9 +165,10 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
         lines.append(f"{count(len(skipped), 'claim')} will not be judged; skipped stages: {stages}")
     substitutions = {}
     for stage in plan.stages:
-        for name in list_used_pods(stage, lab.experiment):
-            pod = lab.experiment.substitute(name)
-            substitutions[name] = pod.describe() if pod else []
+        for name in stage.list_used_pods(lab.experiment):
+            if name in lab.experiment.pods:
+                pod = lab.experiment.substitute(name)
+                substitutions[name] = pod.describe() if pod else []
     return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
 
 

@@ -83,6 +83,8 @@ class Experiment:
     """The invalid quantities and misspelt fields of each pod. They stop only a run that uses the pod."""
     kinds: Mapping[str, str] = field(default_factory=dict)
     """The kind of the manifest from which each pod comes."""
+    merges_namespaces: bool = False
+    """Whether the manifests of all namespaces share one. `lab try` places each pod with its own policies instead."""
     load_error: str = ""
     """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
     source_digest: str = ""
@@ -134,6 +136,7 @@ class Experiment:
             misnamed=tuple(misnamed),
             mistakes=mistakes,
             kinds=manifests.kinds,
+            merges_namespaces=True,
             source_digest=hash_folder(path.parent),
         )
 
@@ -168,7 +171,7 @@ class Experiment:
             folder=folder,
             results=folder / "results",
             cases=built_in | cases,
-            pods=tuple(name for name, case in cases.items() if case.template == POD_TEMPLATE),
+            pods=tuple(name for name, case in cases.items() if case.is_pod),
             stages=file.stages,
             kubelet=file.kubelet,
             node=file.node,
@@ -361,7 +364,7 @@ class Experiment:
             scoped_kinds += CONFIG_KINDS
         index = {}
         for name, case in self.cases.items():
-            if case.template == POD_TEMPLATE or name in HELPERS:
+            if case.is_pod or name in HELPERS:
                 continue
             objects = case.objects or [yaml.safe_load(self.render(name))]
             for obj in objects:
@@ -449,6 +452,7 @@ def _build_cases(manifests: Manifests) -> dict[str, Case]:
             name=name,
             spec=spec,
             metadata=manifests.metadata[name],
+            written_namespace=manifests.namespaces[name],
             origin=manifests.origins[name],
             location=manifests.locations[name],
             new_volumes=manifests.new_volumes[name],
@@ -459,7 +463,8 @@ def _build_cases(manifests: Manifests) -> dict[str, Case]:
 
 
 def _check_own_keys(stage: str, table: JSON) -> None:
-    for key, owner in {"duration_s": "watch", "manifest": "dry-run", "sequential": "watch"}.items():
+    owners = {"default_quota": "quota", "duration_s": "watch", "manifest": "dry-run", "sequential": "watch"}
+    for key, owner in owners.items():
         if key in table and stage != owner:
             raise UsageError(f"stages.{stage}.{key}: only the {owner} stage has this key; remove it")
 

@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
-from lab.experiment.schema import Load, ManifestCase, TemplateCase
+from lab.experiment.schema import NAMESPACE, POD_TEMPLATE, Load, ManifestCase, TemplateCase
 from lab.manifest.workloads import get_mapping
 
 HELPERS: dict[str, JSON] = {
@@ -46,6 +46,8 @@ class Case(TemplateCase, frozen=True):
     objects: tuple[JSON, ...] = ()
     written_keys: tuple[str, ...] = ()
     """The keys of its table, and those of the load of its first container."""
+    written_namespace: str = ""
+    """The namespace that the pod's manifest or table names, if any."""
     origin: str = ""
     """The kind, name and location of its manifest."""
     location: tuple[str, int] | None = None
@@ -68,6 +70,11 @@ class Case(TemplateCase, frozen=True):
     """How many copies of the original count against the quotas of ``quota_namespace``."""
     rollout: JSON | None = None
     """The ``replicas`` and ``strategy`` of a Deployment whose surge is tried under those quotas."""
+
+    @property
+    def is_pod(self) -> bool:
+        """Whether it is a pod from a manifest or from the lab's template."""
+        return self.template == POD_TEMPLATE
 
     @property
     def containers(self) -> list[str]:
@@ -122,10 +129,12 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
         raise UsageError(f"{key}.{min(misplaced)}: this pod has a manifest; set the value there")
     schema = ManifestCase if manifest.spec else TemplateCase
     fields = asdict(decode(table, schema, key))
+    namespace = table.get("namespace", NAMESPACE)
     case = replace(
         Case(**fields),
         name=table.get("name", name),
         written_keys=tuple(table),
+        written_namespace=manifest.written_namespace if namespace == NAMESPACE else namespace,
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,

@@ -48,6 +48,7 @@ class Manifests:
     metadata: dict[str, JSON] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
     kinds: dict[str, str] = field(default_factory=dict)
+    namespaces: dict[str, str] = field(default_factory=dict)
     origins: dict[str, str] = field(default_factory=dict)
     locations: dict[str, tuple[str, int]] = field(default_factory=dict)
     new_volumes: dict[str, tuple[str, ...]] = field(default_factory=dict)
@@ -91,6 +92,7 @@ def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Call
     manifests.pods[name] = spec
     manifests.metadata[name] = metadata
     manifests.kinds[name] = kind
+    manifests.namespaces[name] = str(item.value["metadata"].get("namespace") or "")
     manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
     manifests.locations[name] = (item.file, item.first_line or 1)
     manifests.new_volumes[name] = list_new_volumes(item.value)

@@ -11,6 +11,7 @@ from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import DEFAULTS, substitute_object
 from lab.manifest.workloads import get_mapping
 
+SYSTEM_PREFIX = "kube-"
 _SPEC_ORDER = (
     "priorityClassName", "resources", "resourceClaims", "nodeName", "restartPolicy", "hostNetwork", *DEFAULTS,
     "containers", "initContainers", "schedulerName", "runtimeClassName", "overhead",
@@ -39,15 +40,19 @@ def _sort(mapping: JSON, first: Sequence[str]) -> JSON:
     return {key: mapping[key] for key in order if key in mapping}
 
 
+def choose_namespace(document: JSON, namespace: str) -> str:
+    """Return the namespace of an object if that is ``kube-*``, and otherwise the given one."""
+    original = str(document["metadata"].get("namespace"))
+    return original if original.startswith(SYSTEM_PREFIX) else namespace
+
+
 def render_objects(
     documents: Iterable[JSON], namespace: str, substitute: Callable[[JSON], JSON] = substitute_object
 ) -> str:
     """Render objects in a namespace, except those in ``kube-*``. Cluster-scoped kinds ignore the namespace."""
 
     def set_namespace(document: JSON) -> JSON:
-        original = str(document["metadata"].get("namespace"))
-        chosen = original if original.startswith("kube-") else namespace
-        metadata = document["metadata"] | {"namespace": chosen}
+        metadata = document["metadata"] | {"namespace": choose_namespace(document, namespace)}
         return substitute(document) | {"metadata": metadata}
 
     return yaml.safe_dump_all(map(set_namespace, documents), sort_keys=False)

@@ -30,7 +30,7 @@ class CellRun:
         self.is_kept = False
         self.has_aborted = False
         """Whether an error ended the cell, so that its cluster may not work."""
-        self.applied: dict[str, set[str]] = {}
+        self.applied: dict[tuple[str, str], set[str]] = {}
         self._durations_s: dict[str, float] = {}
         self._phase_start_s = time.monotonic()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -9,10 +10,13 @@ from lab.claims.caveats import write_warning
 from lab.claims.history import ClaimFile
 from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
+from lab.claims.reads import list_named_pods
 from lab.claims.shapes import describe_view
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.stages import by_name
+from lab.stages.common import policies
+from lab.stages.common.contract import Stage
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:
@@ -20,10 +24,40 @@ def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str
     for claim in claims:
         if claim.stage in by_name:
             errors = find_unknown_names(claim, describe_view(claim.stage, experiment))
+            errors = errors or _explain_absent_pods(claim, by_name[claim.stage], experiment)
         else:
             errors = [f"unknown stage {claim.stage}; available: {', '.join(by_name)}"]
         for error in errors:
             yield f"CLAIM.md line {claim.line}: claim {claim.id}: {error}"
+
+
+def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> list[str]:
+    try:
+        names = stage.name_pods(experiment)
+    except UsageError:
+        # The stage's own check reports invalid settings.
+        return []
+    if not names:
+        return []
+    measured = stage.pods(experiment)
+    errors = []
+    for name in list_named_pods(claim, stage.record.describe({})):
+        if name in names:
+            continue
+        if name not in experiment.pods or name in measured:
+            errors.append(
+                f"the {stage.name} stage has no pod {name!r}; it calls those in {stage.pod_list} {', '.join(names)}"
+            )
+        elif name in stage.list_used_pods(experiment):
+            errors.append(
+                f"the {stage.name} stage does not measure its neighbour {name}; read a pod of {stage.pod_list}"
+            )
+        elif stage.use.settings:
+            setting = f"{stage.pod_list} = {json.dumps([*measured, name])}"
+            errors.append(f"the {stage.name} stage does not run pod {name}: set {setting} in cases.toml")
+        else:
+            errors.append(f"the {stage.name} stage does not run pod {name}: add it to {stage.pod_list} in cases.toml")
+    return errors
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
@@ -47,17 +81,20 @@ def _explain_misfit(claim: Claim, experiment: Experiment) -> str:
 
 
 def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
-    """List the claims that read a value which one of the lab's substitutions decides."""
-    pods = {}
-    for name in experiment.pods:
-        if pod := experiment.substitute(name):
-            pods[name] = pod.to_edited()
+    """List the claims that read a value which a substitution of the lab, or something that it adds, decides."""
+    pods = {name: pod for name in experiment.pods if (pod := experiment.substitute(name))}
     warnings = []
     for claim in claims:
-        measured = {name: pods[name] for name in _list_pods(claim.stage, experiment) if name in pods}
-        if not measured:
+        names = _list_pods(claim.stage, experiment)
+        if not names:
             continue
-        if text := write_warning(claim, by_name[claim.stage], measured, experiment.step_tables):
+        stage = by_name[claim.stage]
+        applied = policies.list_policies(stage, experiment)
+        measured = {}
+        for name in filter(pods.__contains__, names):
+            pod = policies.declare_assumption(pods[name], experiment.cases[name].written_namespace, applied)
+            measured[name] = pod.to_edited()
+        if text := write_warning(claim, stage, measured, experiment.step_tables, stage.use.plan_additions(experiment)):
             warnings.append(f"claim {claim.id}: {text}")
     return warnings
 

@@ -12,7 +12,6 @@ from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
 from lab.experiment import Experiment, isolation, upgrade_path
 from lab.experiment.images import list_sources
-from lab.experiment.schema import to_tuple
 from lab.kubernetes.download import DownloadError
 from lab.kubernetes.locked_gates import check_not_locked
 from lab.kubernetes.releases import explain_missing_release, is_known_release
@@ -24,9 +23,9 @@ from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import assess_stage
-from lab.stages import by_name, written
-from lab.stages.common import inside
-from lab.stages.common.contract import Setup
+from lab.stages import by_name, list_default_names, written
+from lab.stages.common import inside, policies
+from lab.stages.common.contract import Setup, Stage
 from lab.stages.cpu import loads
 
 
@@ -135,6 +134,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
         checks += [
             partial(node_scripts.hash_scripts, stage.scripts, cell.distro, lab.scripts, ()) for cell in plan.cells
         ]
+    checks += [partial(policies.validate, stage, experiment) for stage in plan.stages]
     return checks
 
 
@@ -162,8 +162,7 @@ def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
             continue
         # The stage's own check reports invalid settings.
         with suppress(UsageError):
-            names += stage.pods(experiment)
-            names += to_tuple(experiment.get_settings(stage.name).neighbour)
+            names += stage.list_used_pods(experiment)
     return names
 
 
@@ -189,6 +188,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
     for stage in plan.stages:
         warnings += written.list_substitutions(stage, lab.experiment)
+    warnings += written.describe_unused(_list_all_stages(plan, lab), plan.stages, lab.experiment)
     warnings += _explain_idle_cpus(plan, lab)
     warnings += explain_conflicts(plan, lab)
     for mistakes in lab.experiment.mistakes.values():
@@ -196,7 +196,16 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     if plan.cells:
         warnings += lab.provider.list_warnings()
         warnings += _explain_unconfirmed_releases(plan, lab)
-    return warnings
+    return list(dict.fromkeys(warnings))
+
+
+def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
+    """Return the planned stages, and those that another run of the experiment would have."""
+    claimed = [claim.stage for claim in lab.claims.claims]
+    names = [*list_default_names(lab.experiment, claimed), *claimed]
+    stages = {name: by_name[name] for name in names if name in by_name}
+    stages |= {stage.name: stage for stage in plan.stages}
+    return list(stages.values())
 
 
 def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:

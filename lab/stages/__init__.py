@@ -58,7 +58,7 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
     The default is ``[stages]``, or else the stages of the claims plus steps, watch, or class and kernel.
     """
     if names is None:
-        names = _list_default_names(experiment, claimed)
+        names = list_default_names(experiment, claimed)
     unknown = sorted(set(names) - set(by_name))
     if unknown:
         raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
@@ -71,7 +71,8 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
     return tuple(stage.configure(experiment) if stage.configure else stage for stage in selected)
 
 
-def _list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
+def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
+    """Return the stages of a run without ``--stages``."""
     if experiment.stages:
         return list(experiment.stages)
     if experiment.steps:

@@ -12,12 +12,13 @@ from functools import partial
 
 from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment import NAMESPACE, Experiment
-from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_pods
+from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
 from lab.stages.common import admission_waits
 from lab.stages.common.admission import format_rejection, wait_for_namespace
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
+from lab.stages.common.pod_use import PodUse
 from lab.stages.common.tables import Entry, Labels, Table
 
 FILE = "dry-runs.jsonl"
@@ -29,6 +30,10 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     """Return the pods as one manifest, and the objects of the stage."""
     pods = canonical_json(list(read_pods(experiment).values()))
     return experiment.render_stage(STAGE_NAME) | {f"[stages.{STAGE_NAME}]": pods}
+
+
+def _read_namespaces(experiment: Experiment) -> dict[str, str]:
+    return {name: str(item.value["metadata"].get("namespace") or "") for name, item in read_items(experiment).items()}
 
 
 def validate(setup: Setup) -> None:
@@ -118,6 +123,7 @@ STAGE = Stage(
     version=1,
     scripts=("node_facts.sh",),
     pods=lambda experiment: (),
+    use=PodUse(submitted=_read_namespaces, name_pods=read_items, pod_list="the file of stages.{stage}.manifest"),
     manifests=manifests,
     validate=validate,
     seconds=lambda experiment, options: 5.0,

@@ -59,7 +59,7 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods and the built-in cases that the stage needs."""
-    names = (*pods(experiment), "critical", "namespace")
+    names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 
 
@@ -188,7 +188,7 @@ def estimate_seconds(experiment: Experiment, options: Options) -> float:
     return qos_class.STAGE.seconds(experiment, options) if is_alone else 5.0
 
 
-STAGE = Stage(
+STAGE: Stage[NodeSnapshot] = Stage(
     name="kernel",
     measures_time=False,
     title="Kernel numbers: weights, limits and OOM values",
@@ -196,6 +196,7 @@ STAGE = Stage(
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "pause.py", "node_facts.sh"),
     extra_scripts=lambda experiment: inside.select_scripts(experiment, pods(experiment)),
     pods=pods,
+    use=replace(qos_class.STAGE.use, settings=("pods", "objects", "files")),
     manifests=manifests,
     seconds=estimate_seconds,
     collect=collect,

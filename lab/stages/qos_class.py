@@ -15,6 +15,7 @@ from lab.stages.common import displacement, inside
 from lab.stages.common.context import POD_START_S, RunningPod, StageContext, describe_failures
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
+from lab.stages.common.pod_use import PodUse
 from lab.stages.common.pod_values import PODS
 from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
@@ -23,7 +24,7 @@ pods = partial(Experiment.select_pods, stage="class")
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods and the built-in cases that the stage needs."""
-    return experiment.render_stage("class", *pods(experiment), "critical", "namespace")
+    return experiment.render_stage("class", *STAGE.list_used_pods(experiment), "namespace")
 
 
 def collect(ctx: StageContext, stage: str = "class") -> None:
@@ -145,13 +146,14 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     return lines
 
 
-STAGE = Stage(
+STAGE: Stage[NodeSnapshot] = Stage(
     name="class",
     measures_time=False,
     title="QoS class: spec.resources, status and cgroup path",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "pause.py", "node_facts.sh"),
     pods=pods,
+    use=PodUse(settings=("pods", "objects"), companions=lambda experiment: ("critical",)),
     manifests=manifests,
     seconds=lambda experiment, options: 2.0 + 3.0 * len(pods(experiment)),
     collect=collect,

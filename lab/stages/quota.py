@@ -7,9 +7,11 @@ admitted stay until the end, and so use up a quota in their order.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 from functools import partial
+from itertools import dropwhile
 from typing import Any
 
 import yaml
@@ -18,18 +20,25 @@ from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
 from lab.experiment import Experiment
 from lab.experiment.render import render_objects
+from lab.experiment.substitution import decisions
 from lab.kubernetes.responses import is_rejection, list_error_statuses, list_reasons
 from lab.nodes.host import Deadline
+from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
+from lab.rules.qos import Behaviour, classify
+from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
+from lab.stages.common.pod_use import Addition, PodUse
 from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
 DEFAULT_QUOTA = "no-besteffort"
 DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
+PLAN = "plan.json"
+"""The raw file with the order of the pods. It is absent if the stage has only its default quota."""
 MODES = ("dry_run", "create")
 
 pods = partial(Experiment.select_pods, stage="quota")
@@ -37,7 +46,13 @@ pods = partial(Experiment.select_pods, stage="quota")
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods, the quota and their namespace."""
-    return experiment.render_stage("quota", *pods(experiment), "quota", "quota-namespace", **POD_OVERRIDES)
+    return experiment.render_stage(
+        "quota", *pods(experiment), *_select_default(experiment), "quota-namespace", **POD_OVERRIDES
+    )
+
+
+def _select_default(experiment: Experiment) -> tuple[str, ...]:
+    return ("quota",) if experiment.get_settings("quota").default_quota else ()
 
 
 def collect(ctx: StageContext) -> None:
@@ -45,9 +60,13 @@ def collect(ctx: StageContext) -> None:
     kubectl = ctx.kubectl
     names = pods(ctx.experiment)
     kubectl.apply(ctx.experiment.render("quota-namespace"))
-    kubectl.apply(_render_quota(ctx.experiment))
+    has_default = ctx.experiment.get_settings("quota").default_quota
+    if has_default:
+        kubectl.apply(_render_quota(ctx.experiment))
     ctx.apply_objects("quota", **POD_OVERRIDES)
-    selected = [DEFAULT_QUOTA] if has_only_default_quota(ctx.experiment) else []
+    selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
+    if not selected:
+        ctx.save(PLAN, json.dumps({"cases": names, "default_quota": has_default}) + "\n")
     query = ("resourcequota", *selected, "-n", QUOTA_NAMESPACE)
     _wait_for_quotas(ctx, query)
     ctx.save("quota.json", kubectl.get_text(*query))
@@ -84,10 +103,13 @@ def _render_quota(experiment: Experiment) -> str:
 
 def has_only_default_quota(experiment: Experiment) -> bool:
     """Return whether the stage applies no quota of another name."""
-    rendered = experiment.render_stage("quota", "quota", **POD_OVERRIDES)
+    return [quota["metadata"].get("name") for quota in _list_objects(experiment, "ResourceQuota")] == [DEFAULT_QUOTA]
+
+
+def _list_objects(experiment: Experiment, kind: str) -> list[JSON]:
+    rendered = experiment.render_stage("quota", *_select_default(experiment), **POD_OVERRIDES)
     objects = [obj for manifest in rendered.values() for obj in _load_objects(manifest)]
-    names = [obj["metadata"].get("name") for obj in objects if obj["kind"] == "ResourceQuota"]
-    return names == [DEFAULT_QUOTA]
+    return [obj for obj in objects if obj["kind"] == kind]
 
 
 def _is_counted(quota: JSON) -> bool:
@@ -162,7 +184,7 @@ def parse(raw: Raw) -> QuotaAnswers:
         raise ParseError("quota answers", str(error)) from error
     if before != after:
         raise ParseError("the quotas changed while the pods were submitted", f"{before}, then {after}")
-    if not before:
+    if not before and _read_plan(raw).get("default_quota", True):
         raise ParseError("no ResourceQuota applied in the namespace", QUOTA_NAMESPACE)
     submitted = [_parse_pod_name(file) for file in responses]
     admissions = {}
@@ -174,6 +196,10 @@ def parse(raw: Raw) -> QuotaAnswers:
             source=f"answer-{name}-create.json:1",
         )
     return QuotaAnswers(pods=admissions, quotas=before)
+
+
+def _read_plan(raw: Raw) -> JSON:
+    return dict(json.loads(raw.get(PLAN, "{}")))
 
 
 def _parse_quotas(text: str) -> dict[str, JSON]:
@@ -260,17 +286,53 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
     lines = []
     has_default = answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
     is_default_alone = has_default and len(answers.quotas) == 1
-    if not is_default_alone:
+    if not answers.quotas:
+        lines.append("No ResourceQuota applies to these pods")
+    elif not is_default_alone:
         lines.append(f"Quotas: {', '.join(answers.quotas)}. An admitted pod counts against them for all later pods")
     for name, label in label_pods(answers.pods, labels):
         response = answers.pods[name].create
         if response.quota == DEFAULT_QUOTA and is_default_alone:
             lines.append(f"The API server's reason: {response.message}")
         elif response.quota == DEFAULT_QUOTA and has_default:
-            lines.append(f"{label}: {response.message} (the lab's quota; manifests/quota.yaml.j2 replaces it)")
+            lines.append(f"{label}: {response.message} (the lab's quota; default_quota = false removes it)")
         elif response.meaning != "admitted":
             lines.append(f"{label}: {response.message}")
     return list(dict.fromkeys(lines))
+
+
+def _plan_additions(experiment: Experiment) -> list[Addition]:
+    """Name the pods that are BestEffort on every version. The API server has to judge the others."""
+    specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
+    is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1
+    if not is_added or _list_objects(experiment, "LimitRange"):
+        return []
+    classes = {name: classify(experiment.render_spec(name), Behaviour.FIXED) for name in pods(experiment)}
+    refused = [name for name, qos in classes.items() if qos == BEST_EFFORT]
+    return [Addition(decision=decisions.DEFAULT_QUOTA, pods=refused)]
+
+
+def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
+    """Name the pods that the default quota refused beside those of the user, and the pods that took their places."""
+    plan = _read_plan(raw)
+    is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
+    if not is_added or not (plan or len(answers.quotas) > 1):
+        return []
+    decided = [name for name, pod in answers.pods.items() if pod.create.quota == DEFAULT_QUOTA]
+    if decided and any(free < len(decided) for free in _count_free_places(raw)):
+        order = plan.get("cases") or [*decided, *answers.pods]
+        decided += dropwhile(lambda name: name not in decided, order)
+    return [Addition(decision=decisions.DEFAULT_QUOTA, pods=decided)]
+
+
+def _count_free_places(raw: Raw) -> Iterator[Fraction]:
+    """Yield how many further pods each of the user's quotas on the number of pods would have admitted."""
+    for quota in filter(_is_counted, _list_items(json.loads(raw["quota-after.json"]))):
+        if quota["metadata"]["name"] == DEFAULT_QUOTA:
+            continue
+        used = quota["status"].get("used", {})
+        for resource in used.keys() & {"pods", "count/pods"}:
+            yield parse_quantity(quota["status"]["hard"][resource]) - parse_quantity(used[resource])
 
 
 STAGE = Stage(
@@ -280,6 +342,13 @@ STAGE = Stage(
     version=1,
     scripts=("node_facts.sh",),
     pods=pods,
+    use=PodUse(
+        settings=("pods", "objects", "default_quota"),
+        namespace=QUOTA_NAMESPACE,
+        override=lambda experiment, name: POD_OVERRIDES,
+        plan_additions=_plan_additions,
+        read_additions=_read_additions,
+    ),
     manifests=manifests,
     seconds=lambda experiment, options: 5.0,
     collect=collect,

@@ -6,10 +6,8 @@ Whether a key has an effect is not listed here. The pod is rendered with and wit
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
-from functools import partial
-from typing import Any
+from collections.abc import Sequence
+from dataclasses import replace
 
 import yaml
 from msgspec import structs
@@ -18,32 +16,10 @@ from lab.core.model import JSON, UsageError
 from lab.experiment import HELPERS, NAMESPACE, Experiment
 from lab.experiment.cases import Case
 from lab.experiment.schema import StageSettings
-from lab.stages import quota
+from lab.stages.common import policies
 from lab.stages.common.contract import Stage
-from lab.stages.cpu import loads
-from lab.stages.eviction.stage import describe_unmet
 
 _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PodUse:
-    """The keys that a stage reads from its table, the keys of a case that it sets, and what it needs of a pod."""
-
-    settings: tuple[str, ...] = ("pods", "objects")
-    override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
-    needs_running_pods: bool = False
-    describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
-
-
-USES = {
-    "class": PodUse(),
-    "kernel": PodUse(settings=("pods", "objects", "files")),
-    "quota": PodUse(override=lambda experiment, name: quota.POD_OVERRIDES),
-    "cpu": PodUse(settings=("compare", "neighbour", "objects"), override=loads.choose_load, needs_running_pods=True),
-    "eviction": PodUse(needs_running_pods=True, describe_unmet=partial(describe_unmet, "eviction")),
-    "eviction-priority": PodUse(needs_running_pods=True, describe_unmet=partial(describe_unmet, "eviction-priority")),
-}
 
 
 def validate(stage: Stage, experiment: Experiment) -> None:
@@ -55,7 +31,7 @@ def validate(stage: Stage, experiment: Experiment) -> None:
                 f"cases.{name}: the {stage.name} stage finds a pod by the name of its case, but this one is called "
                 f"{metadata.get('name')}; give both the same name"
             )
-        if not USES[stage.name].needs_running_pods:
+        if not stage.use.needs_running_pods:
             continue
         remedy = f"remove the key, or leave the pod out of [stages.{stage.name}]"
         if not experiment.cases[name].is_placed:
@@ -66,11 +42,13 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     """Return a line for each written key that a stage does not honour."""
-    if stage.name not in USES:
-        return []
-    lines = USES[stage.name].describe_unmet(experiment)
+    left_out = policies.list_left_out(stage, experiment)
+    lines = [f"{policy} is not applied, because no pod of the stage is in that namespace" for policy in left_out]
+    if not stage.use.settings:
+        return lines
+    lines += stage.use.describe_unmet(experiment)
     settings = experiment.get_settings(stage.name)
-    used = USES[stage.name].settings
+    used = stage.use.settings
     for key in StageSettings.__struct_fields__:
         if key not in used and getattr(settings, key) != getattr(StageSettings(), key):
             lines.append(f"stages.{stage.name}.{key} has no effect: this stage reads {', '.join(used)}")
@@ -81,17 +59,32 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     return lines
 
 
-def list_used_pods(stage: Stage, experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods that a stage measures, and their neighbour."""
-    neighbours = (loads.select_neighbour(experiment),) if stage.name == "cpu" else ()
-    return stage.pods(experiment) + neighbours
+def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
+    """Return a warning for the pods that the default of a planned stage omits, and for those that no stage uses."""
+    lines = []
+    unused = list(experiment.pods)
+    for stage in stages:
+        used = stage.list_used_pods(experiment)
+        omitted = [name for name in experiment.pods if name not in used]
+        has_default = "pods" in stage.use.settings and experiment.get_settings(stage.name).pods is None
+        if omitted and has_default and stage in planned:
+            lines.append(
+                f"by default, the {stage.name} stage leaves out {', '.join(omitted)}: "
+                f"to run all pods, set {stage.pod_list} = {json.dumps(experiment.pods)} in cases.toml"
+            )
+            unused = []
+        unused = [name for name in unused if name in omitted]
+    if unused:
+        example = next((stage.pod_list for stage in stages if stage.pods(experiment)), "stages.class.pods")
+        lines.append(f"no stage uses {', '.join(unused)}: add a pod to a list in cases.toml, such as {example}")
+    return lines
 
 
 def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
     """Return the pods that have a table in cases.toml or a template."""
-    if stage.name not in USES:
+    if not stage.use.settings:
         return []
-    names = list_used_pods(stage, experiment)
+    names = stage.list_used_pods(experiment)
     cases = {name: experiment.cases[name] for name in names if name not in HELPERS}
     return [name for name, case in cases.items() if case.written_keys or not case.spec]
 
@@ -106,7 +99,7 @@ def _read_metadata(stage: Stage, experiment: Experiment, name: str) -> JSON:
 def _describe_key(stage: Stage, experiment: Experiment, name: str, key: str) -> str:
     case = experiment.cases[name]
     value = getattr(case, key)
-    overrides = USES[stage.name].override(experiment, name)
+    overrides = stage.use.override(experiment, name)
     if overrides.get(key, value) != value:
         replacement = "the default load" if key == "busy" else json.dumps(overrides[key])
         return f"is replaced with {replacement} in the {stage.name} stage"

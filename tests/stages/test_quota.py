@@ -131,6 +131,7 @@ def test_the_default_quota_is_marked_among_those_of_the_user():
 def test_the_quota_of_a_template_gets_the_namespace_and_is_awaited():
     ctx = Mock()
     ctx.experiment.get_settings.return_value.pods = ["be"]
+    ctx.experiment.get_settings.return_value.default_quota = True
     ctx.experiment.render.return_value = json.dumps(BUDGET)
     ctx.experiment.render_stage.return_value = {"quota": json.dumps(BUDGET)}
     success = Completed(exit_status=0, stdout="", stderr="", seconds=0)

@@ -87,7 +87,7 @@ def is_accounted_for(stage, experiment, key, baseline):
 
 def test_no_key_and_no_stage_escapes():
     assert {*EDITS, *ONLY_SHOWN} == set(TemplateCase.__struct_fields__)
-    assert written.USES.keys() == set(NAMES)
+    assert {name for name, stage in by_name.items() if stage.use.settings} == set(NAMES)
 
 
 @pytest.mark.parametrize("name", NAMES)

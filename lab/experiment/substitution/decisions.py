@@ -1,6 +1,7 @@
 """The measured values that the rows of the substitution table decide, and what the user can do about it.
 
 A value is ``OWNER.NAME``: the name in claims, after ``container``, ``pod``, ``step`` or, for the rest, ``stage``.
+``OWNER.len(NAME)`` stands for how many and which pods a list has, as opposed to their order.
 
 A row *decides* a value if the value may be different without that row. For example, removing a readiness probe decides
 ``pod.ready``, so :mod:`lab.claims.caveats` warns about a claim that reads it.
@@ -52,6 +53,9 @@ OOM_KILLS = _name("step", "killed", "killed_containers") | _name("container", "o
 EVICTIONS = _name("step", "evicted", "ranked") | _name("stage", "orders", "rankings")
 SCHEDULING = PHASE | _name("step", "preempted", "rejected")
 QUOTA = _name("pod", "answer")
+_SCORES = ("oom_score_adj", "oom_score_adj_all", "oom_score")
+_CGROUP_VALUES = [file.replace(".", "_") for file in UNITS]
+CONTAINER_SETTINGS = _name("pod", "container", *_SCORES) | _name("container", *_SCORES, *_CGROUP_VALUES)
 WRITE = _name("container", "write")
 OUTCOME = RESTARTS | EXIT | PHASE | READINESS | STARTED | LOG_VALUES
 """What depends on whether a program works."""
@@ -142,11 +146,7 @@ def _limits_ephemeral_storage(pod: EditedPod) -> bool:
 def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda pod: True) -> tuple[Decision, ...]:
     """A sandboxed runtime has its own kernel, which holds the containers' cgroups and processes."""
     remedy = "confirm the answer on a cluster with that runtime"
-    inside = _name("pod", "container", "oom_score_adj", "oom_score_adj_all", "oom_score")
-    inside |= _name("container", "oom_score_adj", "oom_score_adj_all", "oom_score")
-    cgroup_values = [file.replace(".", "_") for file in UNITS]
-    inside |= _name("container", *cgroup_values)
-    decision = Decision(values=inside | USAGE | OOM_KILLS, action=action, remedy=remedy, applies=applies)
+    decision = Decision(values=CONTAINER_SETTINGS | USAGE | OOM_KILLS, action=action, remedy=remedy, applies=applies)
     return (decision, *_affect_programs(action, remedy, applies))
 
 
@@ -316,4 +316,37 @@ EARLY_EVICTION = (
         action="measures the volumes of {pods} more often than a stock kubelet",
         remedy="apply the pod to a cluster from --keep without --real-images, whose kubelet is stock",
     ),
+)
+_FROM_RESOURCES = _name("pod", "status_class", "cgroup_class", "qos", "slice", "pod", "cores") | _name("stage", "ratio")
+_SET_NAMESPACES = "set metadata.namespace in both manifests"
+ASSUMED_POLICIES = (
+    Decision(
+        values=_FROM_RESOURCES | CONTAINER_SETTINGS | EVICTIONS | OOM_KILLS | QUOTA,
+        action="puts {pods} in the namespace of a LimitRange",
+        remedy=_SET_NAMESPACES,
+        applies=lambda pod: "LimitRange" in pod.effects["namespace"].names,
+    ),
+    Decision(
+        values=QUOTA,
+        action="puts {pods} in the namespace of a ResourceQuota",
+        remedy=_SET_NAMESPACES,
+        applies=lambda pod: "ResourceQuota" in pod.effects["namespace"].names,
+    ),
+)
+
+# What a stage adds around the pods.
+DEFAULT_QUOTA = Decision(
+    values=QUOTA,
+    action="adds its quota against BestEffort pods to yours",
+    remedy="set stages.quota.default_quota = false in cases.toml",
+)
+HOG = Decision(
+    values=_name("stage", "len(orders)"),
+    action="takes back the memory that each eviction frees",
+    remedy="to see which pods survive a shortage, use a `press` step with once = true",
+)
+PRESS = Decision(
+    values=_name("step", "len(evicted)") | PHASE | READINESS | _name("container", "ended", "reason"),
+    action=HOG.action,
+    remedy="to see which pods survive a shortage, add once = true to `press`",
 )

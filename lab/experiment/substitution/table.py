@@ -397,7 +397,13 @@ HANDLER = Substitution(
     reason="the pod runs on runc, with the overhead of its RuntimeClass",
     decides=decisions.HANDLER_DECISION,
 )
-ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES, VOLUME_STATS)}
+ASSUMED_NAMESPACE = Substitution(
+    id="namespace",
+    name="namespace",
+    reason="the policy applies to the pod, although only one of them names a namespace",
+    decides=decisions.ASSUMED_POLICIES,
+)
+ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, ASSUMED_NAMESPACE, NO_SERVICES, VOLUME_STATS)}
 _RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row not in (API_ACCESS, BUSYBOX_ARGS)))
 
 

@@ -24,7 +24,8 @@ from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.stages.common import admission, displacement, quota_records, quota_trial
+from lab.stages import by_name
+from lab.stages.common import admission, displacement, helper_pods, policies, quota_records, quota_trial
 from lab.stages.common.load_log import LoadLog
 from lab.stages.common.quiet import WaitBudget
 from lab.stages.common.startup import StartWatch
@@ -105,8 +106,10 @@ class StageContext:
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
     """The pods that were rejected, do not fit or crash. Another attempt would not change that."""
-    applied: dict[str, set[str]] = field(default_factory=dict)
-    """The manifests of the objects in the cluster, by case. All stages on a node share this."""
+    applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
+    namespace_policies: list[policies.Resident] = field(default_factory=list)
+    """The LimitRanges and ResourceQuotas of this stage."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
     admitted: frozenset[str] = frozenset()
     """The cases that have passed :meth:`admit_pods`. They are created without another dry run."""
@@ -311,6 +314,7 @@ class StageContext:
             pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
         file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
+        pod = policies.declare_assumption(pod, case.written_namespace, self.namespace_policies)
         rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
         response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text), rejection)
         for warning in list_warnings(response.stderr):
@@ -366,27 +370,32 @@ class StageContext:
 
     def apply_objects(self, stage: str, **changes: Any) -> None:
         """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
-        names = self.experiment.select_objects(stage)
-        if self.applied.keys() != set(names):
+        moves = policies.find_moves(by_name[stage], self.experiment)
+        wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage)]
+        if self.applied.keys() != set(wanted):
             # These pods were admitted under other objects.
             self.delete_pods(list(self.list_pods()))
-        stale = [name for name in self.applied if name not in names]
-        for name in stale:
-            for manifest in self.applied[name]:
+        stale = [key for key in self.applied if key not in wanted]
+        for key in stale:
+            for manifest in self.applied[key]:
                 self._delete_objects(manifest)
-            del self.applied[name]
+            del self.applied[key]
         rejections = []
-        for name in names:
-            manifest = self.experiment.render(name, **changes)
+        for name, move in wanted:
+            manifests = self.applied.setdefault((name, move), set())
+            manifest = policies.apply_moves(name, self.experiment.render(name, **changes), moves)
+            if not manifest:
+                continue
             case = self.experiment.cases[name]
             if not case.is_optional:
-                self.kubectl.apply(manifest)
+                self.kubectl.apply(helper_pods.exempt(manifest))
             elif rejection := self._create_optional(manifest):
                 rejections.append(f"{case.origin} was not created: {rejection}")
-            self.applied.setdefault(name, set()).add(manifest)
+            manifests.add(manifest)
         if rejections:
             self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
-        self.wait_for_policies([*stale, *names])
+        self.namespace_policies[:] = policies.list_policies(by_name[stage], self.experiment)
+        self.wait_for_policies([name for name, _ in (*stale, *wanted)])
 
     def _delete_objects(self, manifest: str) -> None:
         # Deleting a namespace would also delete what the next stage needs.

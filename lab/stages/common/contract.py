@@ -5,8 +5,8 @@ Only ``collect`` does I/O. It saves raw output before anything parses it, so a s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence, Set
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence, Set
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal
 
 from typing_extensions import TypeVar
@@ -15,8 +15,10 @@ from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
+from lab.stages.common import policies
 from lab.stages.common.contention import MAX_OTHER_WORK
 from lab.stages.common.declarations import Record, Value
+from lab.stages.common.pod_use import PodUse
 from lab.stages.common.tables import Columns, Labels, Table
 
 if TYPE_CHECKING:
@@ -89,6 +91,7 @@ class Stage(Generic[ObservationT]):
     tables: Callable[[ObservationT, Labels], list[Table]]
     notes: Callable[[ObservationT, Labels], list[str]]
     seconds: Callable[[Experiment, Options], float]
+    use: PodUse = field(default_factory=PodUse)
     settings: Callable[[Experiment], dict[str, Any]] | None = None
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     validate: Callable[[Setup], None] = lambda setup: None
@@ -115,6 +118,19 @@ class Stage(Generic[ObservationT]):
     """Returns a Markdown table of the pods along an upgrade path, if the observation has one."""
     configure: Callable[[Experiment], Stage[Any]] | None = None
     """Returns the stage as an experiment with real images needs it."""
+
+    @property
+    def pod_list(self) -> str:
+        """Where cases.toml lists the pods of the stage."""
+        return self.use.pod_list.format(stage=self.name)
+
+    def list_used_pods(self, experiment: Experiment) -> tuple[str, ...]:
+        """Return the pods that the stage measures, and those that run beside them."""
+        return self.pods(experiment) + self.use.companions(experiment)
+
+    def name_pods(self, experiment: Experiment) -> Collection[str] | None:
+        """Return the pods that a claim may name, or None if it may name any."""
+        return (self.use.name_pods or self.pods)(experiment)
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the names available to claims."""
@@ -148,7 +164,10 @@ class Stage(Generic[ObservationT]):
         return inputs
 
     def _hash_loaded_files(self, experiment: Experiment) -> dict[str, Any]:
-        manifests = self.manifests(experiment)
+        moves = policies.find_moves(self, experiment)
+        manifests = {
+            name: text + policies.format_moves(name, moves) for name, text in self.manifests(experiment).items()
+        }
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
         inputs |= self.list_settings(experiment)
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}

@@ -45,8 +45,8 @@ from lab.observe.raw_lines import RawLine
 
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
-Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | None"
-"""A record, a collection, a list of fixed words, or a value whose content is not checked."""
+Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
+"""A record, a collection, a list of fixed words or of pods, or a value whose content is not checked."""
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that an experiment gives to each kind of thing, such as its pods."""
 NONE = "none"
@@ -68,6 +68,13 @@ class Choices:
 
     kind: str
     names: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class PodNames:
+    """The names of pods in lists that are nested to this ``depth``. A claim may compare them with no other text."""
+
+    depth: int = 1
 
 
 class RecordShape(dict[str, "Shape"]):

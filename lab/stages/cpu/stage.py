@@ -26,10 +26,11 @@ from lab.observe.node import sum_reserved_milli
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.common import displacement, quiet
+from lab.stages.common import displacement, helper_pods, quiet
 from lab.stages.common.contention import compute_load, is_too_busy, order_pods
 from lab.stages.common.context import RunningPod, StageContext, poll
 from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.common.pod_use import PodUse
 from lab.stages.common.startup import explain_stuck
 from lab.stages.cpu import loads
 from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
@@ -161,8 +162,8 @@ def list_settings(experiment: Experiment) -> dict[str, Any]:
 
 def collect(ctx: StageContext) -> None:
     """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
-    with displacement.prevent(ctx.cluster, ctx.experiment):
-        _run_windows(ctx)
+    with displacement.prevent(ctx.cluster, ctx.experiment), helper_pods.shelter(ctx, "cpu") as sheltered:
+        _run_windows(sheltered)
 
 
 def _run_windows(ctx: StageContext) -> None:
@@ -385,6 +386,13 @@ STAGE = Stage(
     version=1,
     scripts=("labnode.py", "cpu_window.py", "pod_signal.py", "oci_image.py", "pause.py", "node_facts.sh"),
     pods=select_pods,
+    use=PodUse(
+        settings=("compare", "neighbour", "objects"),
+        pod_list="stages.cpu.compare",
+        override=loads.choose_load,
+        needs_running_pods=True,
+        companions=lambda experiment: (select_neighbour(experiment), "critical"),
+    ),
     manifests=manifests,
     settings=list_settings,
     params=params,

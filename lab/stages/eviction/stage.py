@@ -8,15 +8,16 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.model import JSON, NodeError, NodeFault, UsageError
+from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
+from lab.experiment.substitution import decisions
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object
 from lab.manifest.workloads import get_mapping
@@ -27,12 +28,13 @@ from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
-from lab.stages.common import displacement
+from lab.stages.common import displacement, helper_pods
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.common.pod_use import Addition, PodUse
 from lab.stages.eviction import headroom, hog, working_sets
 from lab.stages.eviction.headroom import Headroom
-from lab.stages.eviction.observation import explain_missing, parse
+from lab.stages.eviction.observation import Evictions, explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
 from lab.stages.eviction.report import notes, tables
 from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mib, select_threshold
@@ -48,6 +50,7 @@ SYSTEM_USAGE_MIB = 300
 """The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
 LARGEST_NODE_MIB = 1 << 20
 """Stands for the size of a remote node in the plan, so that a percentage is refused only if it suits no node."""
+HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
 
 
@@ -66,7 +69,6 @@ def validate(stage: str, setup: Setup) -> None:
         raise UsageError(reason)
     if setup.node:
         _check_node_size(experiment, setup.node.memory_mib, threshold, sum(usage_mib.values()))
-    _check_names_in_claims(setup, names)
     _check_models_are_distinct(setup, specs, usage_mib)
 
 
@@ -119,14 +121,6 @@ def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold
         )
 
 
-def _check_names_in_claims(setup: Setup, names: Sequence[str]) -> None:
-    for name, short in shorten_names(names).items():
-        full = name.partition("/")[2]
-        is_quoted = any(f"'{full}'" in text or f'"{full}"' in text for text in setup.expressions)
-        if short != full and is_quoted:
-            raise UsageError(f"an eviction claim refers to {full!r}, but `orders` calls that pod {short!r}")
-
-
 def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
     """Raise UsageError if a claim reads ``models``, and these pods cannot distinguish the ranking models."""
     if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
@@ -165,11 +159,17 @@ def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
 
 def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
     """Render the pods and the built-in cases that the stage needs."""
-    return experiment.render_stage(stage, *select_pods(stage, experiment), "critical", "namespace", "probe")
+    return experiment.render_stage(stage, *select_pods(stage, experiment), *HELPER_PODS, "namespace")
 
 
 def collect(stage: str, ctx: StageContext) -> None:
     """Evict all pods that are not critical, once per repetition."""
+    with helper_pods.shelter(ctx, stage) as sheltered:
+        _run_repetitions(stage, sheltered)
+
+
+def _run_repetitions(stage: str, ctx: StageContext) -> None:
+    probe_namespace = ctx.experiment.cases["probe"].namespace
     cases = select_pods(stage, ctx.experiment)
     count = int(ctx.params["repetitions"])
     plan = {"repetitions": count, "cases": cases, "params": dict(ctx.params)}
@@ -191,13 +191,13 @@ def collect(stage: str, ctx: StageContext) -> None:
                 with _explain_evictions(ctx, number, room):
                     # The probe is BestEffort, so it starts only if the kubelet no longer reports memory pressure.
                     started = ctx.ensure_pods(["probe", *cases])
-            ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
+            ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", probe_namespace))
             probe = started.pop("probe")
-            ctx.kill_pods([probe.name])
+            ctx.kill_pods([probe.name], probe_namespace)
             with _explain_evictions(ctx, number, room):
                 sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
                 working_sets.wait(ctx, started, sizes_mib, number)
-            ctx.wait_deleted(["probe"])
+            ctx.wait_deleted(["probe"], probe_namespace)
             pod_list = _save_state_before(ctx, number, room)
         _report(ctx, number, "memory pressure", 0.35)
         hog.press(ctx, started, find_critical_pods(pod_list), threshold, number)
@@ -283,12 +283,36 @@ def estimate(stage: str, experiment: Experiment) -> float:
     return 50.0 + threshold.grace_s + (9.0 + threshold.pod_grace_s) * len(select_pods(stage, experiment))
 
 
+def _plan_hog(stage: str, experiment: Experiment) -> list[Addition]:
+    specs = {name: experiment.render_spec(name) for name in select_pods(stage, experiment)}
+    evictable = [name for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES]
+    return [Addition(decision=decisions.HOG, pods=evictable)]
+
+
+def _read_hog(raw: Raw, evictions: Evictions) -> list[Addition]:
+    return [Addition(decision=decisions.HOG, pods=order) for order in evictions.orders or ()]
+
+
+def _declare_use(stage: str) -> PodUse:
+    return PodUse(
+        settings=("pods", "objects"),
+        needs_running_pods=True,
+        describe_unmet=partial(describe_unmet, stage),
+        companions=lambda experiment: HELPER_PODS,
+        name_pods=lambda experiment: shorten_names(select_pods(stage, experiment)).values(),
+        read_pods=lambda raw, view: shorten_names(json.loads(raw["plan.json"])["cases"]).values(),
+        plan_additions=partial(_plan_hog, stage),
+        read_additions=_read_hog,
+    )
+
+
 STAGE = Stage(
     name="eviction",
     title="Eviction order under memory pressure",
     version=3,
     scripts=("labnode.py", "working_set.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),
     pods=partial(select_pods, "eviction"),
+    use=_declare_use("eviction"),
     manifests=partial(manifests, "eviction"),
     params=params,
     seconds=lambda experiment, options: estimate("eviction", experiment) * params(options)["repetitions"],
@@ -308,6 +332,7 @@ PRIORITY_STAGE = dataclasses.replace(
     title="Eviction order with one pod of lower priority",
     validate=partial(validate, "eviction-priority"),
     pods=partial(select_pods, "eviction-priority"),
+    use=_declare_use("eviction-priority"),
     manifests=partial(manifests, "eviction-priority"),
     params=lambda options: {**params(options), "repetitions": 1},
     seconds=lambda experiment, options: estimate("eviction-priority", experiment),

@@ -11,6 +11,7 @@ from lab.stages.common.declarations import (
     Collection,
     Field,
     Place,
+    PodNames,
     Record,
     locate_repetition,
 )
@@ -102,9 +103,9 @@ RECORD = Record[Evictions](
     [
         Collection("", VICTIM, _select_victims),
         Collection("", REPETITION, lambda evictions: {entry.repetition: entry for entry in evictions.repetitions}),
-        Alias(Field("orders", lambda evictions: _to_lists(evictions.orders))),
-        Alias(Field("spared", lambda evictions: _to_lists(evictions.spared))),
-        Alias(Field("rankings", lambda evictions: _to_lists(evictions.rankings))),
+        Alias(Field("orders", lambda evictions: _to_lists(evictions.orders), shape=lambda keys: PodNames(2))),
+        Alias(Field("spared", lambda evictions: _to_lists(evictions.spared), shape=lambda keys: PodNames(2))),
+        Alias(Field("rankings", lambda evictions: _to_lists(evictions.rankings), shape=lambda keys: PodNames(2))),
         Field("models", lambda evictions: evictions.models, quantity="ranking models that fit"),
         Field(
             "oom_kills",

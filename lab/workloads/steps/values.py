@@ -24,6 +24,7 @@ from lab.stages.common.declarations import (
     Include,
     Keys,
     Nested,
+    PodNames,
     Record,
     Rule,
     Scalar,
@@ -342,6 +343,7 @@ STATE = Record[Snapshot](
             lambda state: _list_pods(state, Kind.OOM_KILL),
             lambda state: state.locate_first(Kind.OOM_KILL),
             quantity="OOM-killed pods",
+            shape=lambda keys: PodNames(),
         ),
         Field(
             "killed_containers",
@@ -353,8 +355,9 @@ STATE = Record[Snapshot](
             "evicted",
             lambda state: None if state.ranking is None else _list_pods(state, Kind.EVICTING),
             lambda state: state.locate_first(Kind.EVICTING),
+            shape=lambda keys: PodNames(),
         ),
-        Field("ranked", lambda state: state.ranking, lambda state: state.ranking_source),
+        Field("ranked", lambda state: state.ranking, lambda state: state.ranking_source, shape=lambda keys: PodNames()),
         Collection(
             "pods",
             POD,
@@ -366,18 +369,25 @@ STATE = Record[Snapshot](
         Collection("", EVICTION, _select_evictions),
     ],
     extras=[
-        Field("preempted", _list_preempted, lambda state: state.locate_first(Kind.PREEMPTED)),
+        Field(
+            "preempted",
+            _list_preempted,
+            lambda state: state.locate_first(Kind.PREEMPTED),
+            shape=lambda keys: PodNames(),
+        ),
         Field(
             "rejected",
             lambda state: list(_list_pods(state, Kind.REJECTED)),
             lambda state: state.locate_first(Kind.REJECTED),
             view=_view_rejected,
+            shape=lambda keys: PodNames(),
         ),
         Field(
             "became_ready",
             _list_newly_ready,
             lambda state: state.locate_first(Kind.READY) or f"{state.number}-pods.json:1",
             view=_view_newly_ready,
+            shape=lambda keys: PodNames(),
             rule=NOT_COMPARED,
         ),
     ],

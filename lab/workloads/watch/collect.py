@@ -13,6 +13,7 @@ from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
+from lab.stages.common import helper_pods
 from lab.stages.common.contention import count_neighbour_processes, order_pods
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
 from lab.stages.common.contract import Setup
@@ -78,7 +79,11 @@ def validate(setup: Setup) -> None:
 
 def collect(ctx: StageContext, should_stop: ShouldStop | None = None, extend: Extend | None = None) -> None:
     """Start the neighbour, then run every window."""
-    ctx = mask_output(ctx)
+    with helper_pods.shelter(mask_output(ctx), "watch") as sheltered:
+        _run_windows(sheltered, should_stop, extend)
+
+
+def _run_windows(ctx: StageContext, should_stop: ShouldStop | None, extend: Extend | None) -> None:
     settings = ctx.experiment.get_settings("watch")
     names = select_watched(ctx.experiment)
     windows = _plan_windows(ctx, names, is_sequential=settings.sequential)

@@ -142,7 +142,8 @@ class _Window:
         if neighbour:
             self.load = compute_load(snapshots, lab_start_s, lab_end_s)
             self._invalid = find_load_problems(self.load)
-            if not _has_run_throughout(self.pods.get(neighbour)):
+            # The lab's own neighbour can be in another namespace.
+            if not _has_run_throughout(next((pod for pod in listed if pod.name == neighbour), None)):
                 self._invalid.append("the neighbour did not run throughout")
         self._engine = Engine.from_raw(raw)
 

@@ -15,6 +15,7 @@ from lab.observe.starvation import Starvation
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import Options, Stage
+from lab.stages.common.pod_use import PodUse
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table
 from lab.workloads.pod_history.timeline import Kind
@@ -220,6 +221,7 @@ STAGE: Stage = Stage(
     version=1,
     scripts=("labnode.py", SCRIPT, "oci_image.py", "pause.py", "node_facts.sh"),
     pods=select_pods,
+    use=PodUse(name_pods=select_watched),
     manifests=manifests,
     # Its manifests include its settings.
     settings=lambda experiment: {},

@@ -1,0 +1,48 @@
+"""What a stage declares about the user's pods, and about what it puts around them.
+
+The plan, the check of claims and the warning beside a verdict all derive from this declaration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.core.model import Raw
+from lab.experiment import Experiment
+from lab.experiment.substitution.decisions import Decision
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Addition:
+    """Something of the lab, such as its quota, that decides values of these pods. None stands for all steps."""
+
+    decision: Decision
+    pods: Collection[str]
+    steps: Collection[str] | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodUse:
+    """How a stage uses ``Stage.pods``. The functions that start with ``read`` answer for a stored attempt."""
+
+    settings: tuple[str, ...] = ()
+    """The keys that the stage reads from its table. Without any, the stage validates its table and cases itself."""
+    pod_list: str = "stages.{stage}.pods"
+    """Where cases.toml lists its pods."""
+    namespace: str = ""
+    """The namespace that replaces that of every case."""
+    override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
+    """Returns the keys of a case that the stage sets."""
+    needs_running_pods: bool = False
+    describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
+    companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
+    """Returns the pods that run without being measured: the lab's helper pods, and a neighbour."""
+    submitted: Callable[[Experiment], Mapping[str, str]] = lambda experiment: {}
+    """Returns the pods that are no cases, with the namespaces that they name."""
+    name_pods: Callable[[Experiment], Collection[str] | None] | None = None
+    """Returns what claims call the measured pods, if not as their cases. None allows any name."""
+    read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
+    plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
+    read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()

@@ -1,0 +1,173 @@
+"""Apply a LimitRange or ResourceQuota only to the pods that it would reach in a cluster.
+
+A stage runs the pods of all manifests in one namespace. So a LimitRange in ``shop`` is
+
+* applied if the stage's pods are all in ``shop``,
+* left out if they are all in other namespaces,
+* refused if some are in ``shop`` and some are not.
+
+A manifest without a namespace goes wherever kubectl is told to put it. The lab assumes that it is with the others,
+except those in ``kube-*``, and declares that as a substitution.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import yaml
+
+from lab.core.model import JSON, UsageError
+from lab.experiment import HELPERS, NAMESPACE, Experiment
+from lab.experiment.render import SYSTEM_PREFIX, choose_namespace
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.table import ASSUMED_NAMESPACE
+from lab.manifest.workloads import NAMESPACED_KINDS
+
+if TYPE_CHECKING:
+    from lab.stages.common.contract import Stage
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Resident:
+    """A pod or a policy. Its manifest names the ``written`` namespace, if any, and it is rendered in ``actual``."""
+
+    kind: str = "pod"
+    name: str
+    case: str = ""
+    written: str
+    actual: str
+
+    def __str__(self) -> str:
+        place = f"of namespace {self.written}" if self.written else "without a namespace"
+        return f"{self.kind} {self.name} {place}"
+
+    def reaches(self, pod: Resident) -> bool:
+        """Return whether this policy is meant for a pod."""
+        if self.written and pod.written:
+            return self.written == pod.written
+        return self.actual == pod.actual
+
+
+def list_policies(stage: Stage, experiment: Experiment, cases: Iterable[str] | None = None) -> list[Resident]:
+    """Return the policies of these cases, by default of those that a stage applies before its pods."""
+    if not experiment.merges_namespaces:
+        return []
+    policies = []
+    for name in experiment.select_objects(stage.name) if cases is None else cases:
+        for obj in experiment.cases[name].objects:
+            if obj["kind"] in NAMESPACED_KINDS:
+                policy = Resident(
+                    kind=obj["kind"],
+                    name=obj["metadata"]["name"],
+                    case=name,
+                    written=str(obj["metadata"].get("namespace") or ""),
+                    actual=choose_namespace(obj, stage.use.namespace or NAMESPACE),
+                )
+                policies.append(policy)
+    return policies
+
+
+def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
+    submitted = stage.use.submitted(experiment)
+    pods = [Resident(name=name, written=written, actual=NAMESPACE) for name, written in submitted.items()]
+    for name in stage.list_used_pods(experiment):
+        if name not in HELPERS:
+            case = experiment.cases[name]
+            actual = stage.use.namespace or case.namespace
+            pods.append(Resident(name=name, written=case.written_namespace, actual=actual))
+    return pods
+
+
+def find_moves(stage: Stage, experiment: Experiment) -> dict[Resident, str | None]:
+    """Return the namespace of each policy whose pods are not where it is rendered, or None if it has no pods."""
+    moves = {}
+    for policy in list_policies(stage, experiment):
+        if policy.written and policy.case not in _list_step_cases(stage, experiment):
+            namespaces = (pod.actual for pod in _list_pods(stage, experiment) if policy.reaches(pod))
+            moves[policy] = next(namespaces, None)
+    return {policy: namespace for policy, namespace in moves.items() if namespace != policy.actual}
+
+
+def _list_step_cases(stage: Stage, experiment: Experiment) -> list[str]:
+    """A step finds its objects where they are rendered."""
+    steps = experiment.steps if stage.name == "steps" else ()
+    return [name for step in steps for name in step.list_cases() if name in experiment.cases]
+
+
+def format_moves(case: str, moves: dict[Resident, str | None]) -> str:
+    """Return the text by which a stamp covers the moves of a case's policies."""
+    return "".join(f"# {policy.kind}: {namespace}\n" for policy, namespace in moves.items() if policy.case == case)
+
+
+def apply_moves(case: str, manifest: str, moves: dict[Resident, str | None]) -> str:
+    """Return the manifest of a case as a stage applies it, which can be empty."""
+    namespaces = {policy.kind: namespace for policy, namespace in moves.items() if policy.case == case}
+    if not namespaces:
+        return manifest
+    objects: list[JSON] = []
+    for obj in yaml.safe_load_all(manifest):
+        if namespace := namespaces.get(obj["kind"], obj["metadata"]["namespace"]):
+            objects.append(obj | {"metadata": obj["metadata"] | {"namespace": namespace}})
+    return yaml.safe_dump_all(objects, sort_keys=False)
+
+
+def list_left_out(stage: Stage, experiment: Experiment) -> list[Resident]:
+    """Return the policies that reach no pod of a stage."""
+    return [policy for policy, namespace in find_moves(stage, experiment).items() if namespace is None]
+
+
+def explain_conflict(stage: Stage, experiment: Experiment) -> str:
+    """Return why a stage cannot give each pod exactly the policies of its namespace, or an empty string."""
+    cases = (*experiment.select_objects(stage.name), *_list_step_cases(stage, experiment))
+    policies = [policy for policy in list_policies(stage, experiment, cases) if policy.written]
+    if not policies:
+        return ""
+    moves = find_moves(stage, experiment)
+    pods = _list_pods(stage, experiment)
+    for pod in pods:
+        reaching = {policy.written for policy in policies if policy.reaches(pod)}
+        if len(reaching) > 1:
+            return (
+                f"{pod} would get the policies of {' and '.join(sorted(reaching))} at once: "
+                f"give it a namespace, or list the policies of one in stages.{stage.name}.objects in cases.toml"
+            )
+        for policy in policies:
+            is_applied = moves.get(policy, policy.actual) == pod.actual
+            if is_applied != policy.reaches(pod):
+                effect = "would also apply" if is_applied else "would not apply"
+                return (
+                    f"the {stage.name} stage runs its pods in one namespace, so {policy} {effect} to {pod}: "
+                    f"{_advise(stage, policy, pods)}"
+                )
+    return ""
+
+
+def _advise(stage: Stage, policy: Resident, pods: Sequence[Resident]) -> str:
+    names = [pod.name for pod in pods if pod.written == policy.written]
+    if not names or not stage.use.settings:
+        return "give every manifest a namespace, and use one experiment for each namespace"
+    return (
+        f"set {stage.pod_list} = {json.dumps(names)} in cases.toml, "
+        "and move the other pods with their claims to another experiment"
+    )
+
+
+def validate(stage: Stage, experiment: Experiment) -> None:
+    """Raise UsageError if a policy would act on a pod of another namespace."""
+    if conflict := explain_conflict(stage, experiment):
+        raise UsageError(conflict)
+
+
+def declare_assumption(pod: Substituted, written: str, policies: Iterable[Resident]) -> Substituted:
+    """Add a substitution if only a pod or only one of these policies names a namespace."""
+    kinds = []
+    for policy in policies:
+        is_assumed = bool(policy.written) != bool(written) and not policy.written.startswith(SYSTEM_PREFIX)
+        if is_assumed and (policy.written or written) not in ("default", NAMESPACE):
+            kinds.append(policy.kind)
+    if not kinds:
+        return pod
+    return replace(pod, changes={**pod.changes, ASSUMED_NAMESPACE: sorted(set(kinds))})
