@@ -96,7 +96,8 @@ def _require_pods(judgement: Judgement, absent: Sequence[str], stage: Stage) -> 
     """A pod that never ran is never evicted, which says nothing about Kubernetes."""
     if not absent or judgement.verdict is Verdict.UNKNOWN:
         return judgement
-    reason = f"the {stage.name} stage measured no pod {' or '.join(absent)}: add it to {stage.pod_list} in cases.toml"
+    remedy = f"correct the claim, or add the pod to {stage.pod_list} in cases.toml"
+    reason = f"the {stage.name} stage measured no pod {' or '.join(absent)}: {remedy}"
     return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason)
 
 

@@ -27,7 +27,7 @@ class Read:
     is_counted: bool = False
     """Whether the claim asks how many or which pods this list has."""
     length: int = 0
-    """The length of the list with which the claim compares it, if any. A list of all pods states only an order."""
+    """The length of the list with which the claim compares it, if any."""
 
     @property
     def value(self) -> str:
@@ -66,7 +66,8 @@ class _Pods:
 
     read: Read
     depth: int
-    is_slice: bool = False
+    is_head: bool = False
+    """Whether only the first pods of the list are left, as in ``evicted[:2]``."""
 
 
 _Options: TypeAlias = "list[_Part | _List | _Pods | Choices | str | None]"
@@ -127,9 +128,9 @@ class _Finder:
                 return self._select([self._view], [name])
             case ast.Attribute():
                 return self._select(self.resolve(node.value, variables), [node.attr])
-            case ast.Subscript(slice=ast.Slice()):
+            case ast.Subscript(slice=ast.Slice(upper=upper)):
                 self.resolve(node.slice, variables)
-                return _slice(self.resolve(node.value, variables))
+                return _slice(self.resolve(node.value, variables), has_end=isinstance(upper, ast.Constant))
             case ast.Subscript():
                 containers = self.resolve(node.value, variables)
                 keys = self.resolve(node.slice, variables)
@@ -172,17 +173,17 @@ class _Finder:
                 unknown = [text for text in texts if text not in choices.names]
                 self.errors += [f"unknown {choices.kind} {text!r}; available: {available}" for text in unknown]
 
-    def _count(self, options: _Options, depth: int, length: int = 0) -> None:
-        """Record that the claim depends on which pods are in a list, and not only on its first ones."""
+    def _count(self, options: _Options, depth: int, names: _Options | None = None, length: int = 0) -> None:
+        """Record that the claim depends on whether these pods, or any, are in a list at all."""
+        pods = [name if isinstance(name, str) else None for name in names or [None]]
         for option in options:
-            if isinstance(option, _Pods) and option.depth == depth and not option.is_slice:
-                self.reads.append(replace(option.read, is_counted=True, length=length))
+            if isinstance(option, _Pods) and option.depth == depth and not option.is_head:
+                self.reads += [replace(option.read, is_counted=True, pod=pod, length=length) for pod in pods]
 
     def _compare_lists(self, operands: _Options) -> None:
-        lengths = [length for option in operands for length in _measure_literals(option)]
-        for length in lengths:
-            self._count(operands, 1, length)
-            self._count(operands, 2, length)
+        for names in _list_literals(operands):
+            self._count(operands, 1, names, len(names))
+            self._count(operands, 2, names, len(names))
 
     def read_all(self, options: _Options) -> None:
         """Record everything that comparing these would read."""
@@ -206,17 +207,13 @@ class _Finder:
 
     def _resolve_comprehension(self, node: ast.ListComp | ast.GeneratorExp, outer: Mapping[str, _Options]) -> _Options:
         variables = dict(outer)
-        iterables: _Options = []
         for clause in node.generators:
             iterable = self.resolve(clause.iter, variables)
             variables[ast.unparse(clause.target)] = self._iterate(iterable)
-            iterables += iterable
+            self._count(iterable, depth=1)
             for test in clause.ifs:
                 self.resolve(test, variables)
-        items = self.resolve(node.elt, variables)
-        if not any(isinstance(item, _Pods) for item in items):
-            self._count(iterables, depth=1)
-        return [_List(items)]
+        return [_List(self.resolve(node.elt, variables))]
 
     def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
         keys = self.resolve(node.left, variables)
@@ -226,7 +223,7 @@ class _Finder:
             # It looks for a part of a name.
             return
         self._check_choices(keys + containers)
-        self._count(containers, depth=1)
+        self._count(containers, 1, keys)
         self._compare_lists(keys + containers)
         for option in containers:
             if isinstance(option, _Part) and not _is_list(option):
@@ -298,23 +295,24 @@ class _Finder:
         return _Part(shape, place) if isinstance(shape, ApiShape | Each) else None
 
 
-def _slice(options: _Options) -> _Options:
+def _slice(options: _Options, *, has_end: bool) -> _Options:
     sliced: _Options = []
     for option in options:
         if isinstance(option, _Pods):
-            sliced.append(replace(option, is_slice=option.depth == 1) if option.depth else None)
+            sliced.append(replace(option, is_head=has_end and option.depth == 1) if option.depth else None)
         else:
             sliced.append(option)
     return sliced
 
 
-def _measure_literals(option: object) -> list[int]:
-    """Return the length of every list of texts in a list that the claim builds."""
-    if not isinstance(option, _List):
-        return []
-    if any(isinstance(item, str) for item in option.items):
-        return [len(option.items)]
-    return [length for item in option.items for length in _measure_literals(item)]
+def _list_literals(options: _Options) -> list[_Options]:
+    """Return every list of texts that the claim builds, also inside other lists."""
+    literals = []
+    for option in options:
+        if isinstance(option, _List):
+            has_texts = any(isinstance(item, str) for item in option.items)
+            literals += [option.items] if has_texts else _list_literals(option.items)
+    return literals
 
 
 def _list_words(options: _Options) -> _Options:

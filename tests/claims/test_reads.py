@@ -19,7 +19,7 @@ def read(expression, stage="steps"):
         ("steps.a.pods['web-1'].restarts == 0", {("a", "web-1", None, "pod.restarts")}),
         ("steps.a.pods.web.containers.app.exit_code == 0", {("a", "web", "app", "container.exit_code")}),
         ("mib(steps.a.pods.web.pod.memory_max) > 1", {("a", "web", None, "pod.pod")}),
-        ("'web' in steps.a.killed", {("a", None, None, "step.killed"), ("a", None, None, "step.len(killed)")}),
+        ("'web' in steps.a.killed", {("a", None, None, "step.killed"), ("a", "web", None, "step.len(killed)")}),
         ("steps.a.message == 'restarts'", {("a", None, None, "step.message")}),
         ("steps.restarts.pods.phase.uid == 'x'", {("restarts", "phase", None, "pod.uid")}),
         ("all(steps.a.pods[name].phase == 'x' for name in steps.a.pods)", {("a", None, None, "pod.phase")}),

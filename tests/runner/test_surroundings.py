@@ -16,6 +16,7 @@ PODS = "cases.cache = {}\ncases.db = { memory_mib = 40 }\ncases.leaky = { memory
 STEPS = """steps = [
   { name = "start", apply = ["db", "leaky"] },
   { name = "short", press = { available = "1Gi" }, until = "60 s" },
+  { name = "look", exec = { node = true, command = "cat /proc/meminfo" } },
 ]
 """
 
@@ -103,7 +104,10 @@ def test_no_pod_is_left_out_silently(tmp_path, table, start):
         ("eviction", "orders[0] == ['leaky', 'db']", False),
         ("eviction", "orders[0][0] == 'leaky' and len(orders) == 3", False),
         ("eviction", "'leaky' in orders[0][:1]", False),
-        ("eviction", "orders == rankings and 'db' not in spared[0]", False),
+        ("eviction", "orders == rankings", False),
+        ("eviction", "'db' in spared[0]", True),
+        ("eviction", "'db' not in orders[0][1:]", True),
+        ("steps", "steps.short.evicted == ['leaky', 'db']", True),
         ("steps", "steps.short.evicted == ['leaky']", True),
         ("steps", "steps.short.pods.db.phase == 'Running'", True),
         ("steps", "steps.short.pods.db.status.phase == 'Running'", True),

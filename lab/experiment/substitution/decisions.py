@@ -10,7 +10,7 @@ A row *decides* a value if the value may be different without that row. For exam
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.manifest.workloads import get_mapping, list_mappings
@@ -337,16 +337,17 @@ ASSUMED_POLICIES = (
 # What a stage adds around the pods.
 DEFAULT_QUOTA = Decision(
     values=QUOTA,
-    action="adds its quota against BestEffort pods to yours",
+    action="adds the article's quota against BestEffort pods",
     remedy="set stages.quota.default_quota = false in cases.toml",
 )
 HOG = Decision(
-    values=_name("stage", "len(orders)"),
+    values=_name("stage", "len(orders)", "len(spared)"),
     action="takes back the memory that each eviction frees",
     remedy="to see which pods survive a shortage, use a `press` step with once = true",
 )
 PRESS = Decision(
-    values=_name("step", "len(evicted)") | PHASE | READINESS | _name("container", "ended", "reason"),
+    values=_name("step", "len(evicted)"),
     action=HOG.action,
     remedy="to see which pods survive a shortage, add once = true to `press`",
 )
+PRESSED_PODS = replace(PRESS, values=PHASE | READINESS | _name("container", "ended", "reason"))

@@ -128,8 +128,8 @@ class Stage(Generic[ObservationT]):
         """Return the pods that the stage measures, and those that run beside them."""
         return self.pods(experiment) + self.use.companions(experiment)
 
-    def name_pods(self, experiment: Experiment) -> Collection[str] | None:
-        """Return the pods that a claim may name, or None if it may name any."""
+    def name_pods(self, experiment: Experiment) -> Collection[str]:
+        """Return the pods that a claim may name."""
         return (self.use.name_pods or self.pods)(experiment)
 
     def view(self, observation: ObservationT) -> dict[str, Any]:

@@ -21,6 +21,8 @@ class Addition:
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
+    evictions: int = 0
+    """How many evictions a hog is meant to cause. A list of so many pods states only their order."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,8 +43,8 @@ class PodUse:
     """Returns the pods that run without being measured: the lab's helper pods, and a neighbour."""
     submitted: Callable[[Experiment], Mapping[str, str]] = lambda experiment: {}
     """Returns the pods that are no cases, with the namespaces that they name."""
-    name_pods: Callable[[Experiment], Collection[str] | None] | None = None
-    """Returns what claims call the measured pods, if not as their cases. None allows any name."""
+    name_pods: Callable[[Experiment], Collection[str]] | None = None
+    """Returns what claims call the measured pods, if not as their cases."""
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()

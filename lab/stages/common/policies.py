@@ -13,21 +13,27 @@ except those in ``kube-*``, and declares that as a substitution.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import yaml
 
+from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment import HELPERS, NAMESPACE, Experiment
 from lab.experiment.render import SYSTEM_PREFIX, choose_namespace
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import ASSUMED_NAMESPACE
-from lab.manifest.workloads import NAMESPACED_KINDS
+from lab.manifest.workloads import get_mapping, list_mappings
 
 if TYPE_CHECKING:
     from lab.stages.common.contract import Stage
+
+
+POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages-.+|(requests|limits)\.(?!storage$).+")
+"""What a quota can count of a pod: see ``MatchingResources`` in pkg/quota/v1/evaluator/core/pods.go."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,14 +57,14 @@ class Resident:
         return self.actual == pod.actual
 
 
-def list_policies(stage: Stage, experiment: Experiment, cases: Iterable[str] | None = None) -> list[Resident]:
-    """Return the policies of these cases, by default of those that a stage applies before its pods."""
+def list_policies(stage: Stage, experiment: Experiment) -> list[Resident]:
+    """Return the policies that a stage applies, if they can concern a pod."""
     if not experiment.merges_namespaces:
         return []
     policies = []
-    for name in experiment.select_objects(stage.name) if cases is None else cases:
+    for name in dict.fromkeys([*experiment.select_objects(stage.name), *_list_step_cases(stage, experiment)]):
         for obj in experiment.cases[name].objects:
-            if obj["kind"] in NAMESPACED_KINDS:
+            if _concerns_pods(obj):
                 policy = Resident(
                     kind=obj["kind"],
                     name=obj["metadata"]["name"],
@@ -68,6 +74,13 @@ def list_policies(stage: Stage, experiment: Experiment, cases: Iterable[str] | N
                 )
                 policies.append(policy)
     return policies
+
+
+def _concerns_pods(obj: JSON) -> bool:
+    spec = get_mapping(obj, "spec")
+    if obj["kind"] == "LimitRange":
+        return any(limit.get("type") in ("Container", "Pod") for limit in list_mappings(spec, "limits"))
+    return obj["kind"] == "ResourceQuota" and any(POD_RESOURCE.fullmatch(str(key)) for key in get_mapping(spec, "hard"))
 
 
 def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
@@ -121,8 +134,7 @@ def list_left_out(stage: Stage, experiment: Experiment) -> list[Resident]:
 
 def explain_conflict(stage: Stage, experiment: Experiment) -> str:
     """Return why a stage cannot give each pod exactly the policies of its namespace, or an empty string."""
-    cases = (*experiment.select_objects(stage.name), *_list_step_cases(stage, experiment))
-    policies = [policy for policy in list_policies(stage, experiment, cases) if policy.written]
+    policies = [policy for policy in list_policies(stage, experiment) if policy.written]
     if not policies:
         return ""
     moves = find_moves(stage, experiment)
@@ -140,19 +152,18 @@ def explain_conflict(stage: Stage, experiment: Experiment) -> str:
                 effect = "would also apply" if is_applied else "would not apply"
                 return (
                     f"the {stage.name} stage runs its pods in one namespace, so {policy} {effect} to {pod}: "
-                    f"{_advise(stage, policy, pods)}"
+                    f"{_advise(stage, experiment, pods)}"
                 )
     return ""
 
 
-def _advise(stage: Stage, policy: Resident, pods: Sequence[Resident]) -> str:
-    names = [pod.name for pod in pods if pod.written == policy.written]
-    if not names or not stage.use.settings:
-        return "give every manifest a namespace, and use one experiment for each namespace"
-    return (
-        f"set {stage.pod_list} = {json.dumps(names)} in cases.toml, "
-        "and move the other pods with their claims to another experiment"
-    )
+def _advise(stage: Stage, experiment: Experiment, pods: Sequence[Resident]) -> str:
+    by_namespace = group_pairs((pod.written, pod.name) for pod in pods)
+    has_neighbour = len(pods) > len(stage.pods(experiment))
+    if has_neighbour or len(by_namespace) == 1 or not stage.use.settings:
+        return "give all these pods one namespace, or use one experiment for each namespace"
+    lists = " or ".join(map(json.dumps, by_namespace.values()))
+    return f"set {stage.pod_list} = {lists} in cases.toml, and measure the other pods in another experiment"
 
 
 def validate(stage: Stage, experiment: Experiment) -> None:

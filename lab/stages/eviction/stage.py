@@ -284,13 +284,15 @@ def estimate(stage: str, experiment: Experiment) -> float:
 
 
 def _plan_hog(stage: str, experiment: Experiment) -> list[Addition]:
-    specs = {name: experiment.render_spec(name) for name in select_pods(stage, experiment)}
+    names = select_pods(stage, experiment)
+    short_names = shorten_names(names)
+    specs = {short_names[f"{NAMESPACE}/{name}"]: experiment.render_spec(name) for name in names}
     evictable = [name for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES]
-    return [Addition(decision=decisions.HOG, pods=evictable)]
+    return [Addition(decision=decisions.HOG, pods=evictable, evictions=len(evictable))]
 
 
 def _read_hog(raw: Raw, evictions: Evictions) -> list[Addition]:
-    return [Addition(decision=decisions.HOG, pods=order) for order in evictions.orders or ()]
+    return [Addition(decision=decisions.HOG, pods=order, evictions=len(order)) for order in evictions.orders or ()]
 
 
 def _declare_use(stage: str) -> PodUse:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+import re
+from collections.abc import Collection, Mapping, Sequence
+from itertools import takewhile
+from typing import Any
 
 from lab.core.model import JSON, Raw
 from lab.experiment import NODE, Experiment
@@ -13,8 +16,7 @@ from lab.manifest.workloads import get_mapping
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.workloads.steps.observation import StepResults
 
-FIRST_EVICTION = ("evicted 1", "evicting 1")
-"""A ``press`` that waits for this ends before the hog takes any memory back."""
+EVICTIONS = re.compile(r"evict(?:ed|ing) (\d+)")
 
 
 def list_applied(steps: Sequence[JSON]) -> list[str]:
@@ -31,12 +33,26 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
     return tuple(name for name, case in experiment.cases.items() if name in applied and case.is_pod)
 
 
-def _name_pods(steps: Sequence[JSON]) -> list[str] | None:
-    """Any case may be a static pod. A command on the node can create pods of any name."""
-    if any(get_mapping(step, "exec").get("node") for step in steps):
-        return None
-    applied = list_applied(steps)
-    return [*applied, *(f"{name}-{NODE}" for name in applied)]
+def _list_node_words(steps: Sequence[JSON]) -> list[str]:
+    """A command on the node can create pods, also static ones, but has to name them."""
+    commands = [step["exec"]["command"] for step in steps if get_mapping(step, "exec").get("node")]
+    words = re.findall(r"[a-z0-9][-a-z0-9]*", str(commands))
+    return [*words, *(f"{word}-{NODE}" for word in words)]
+
+
+def _name_pods(experiment: Experiment) -> list[str]:
+    cases = [experiment.cases[name] for name in list_applied(experiment.step_tables) if name in experiment.cases]
+    names = [f"{case.name}-{NODE}" if case.static else case.name for case in cases if not case.objects]
+    return names + _list_node_words(experiment.step_tables)
+
+
+def _read_pods(raw: Raw, view: Mapping[str, Any]) -> list[str]:
+    """A pod that the API server has rejected is in no snapshot."""
+    steps = _read_steps(raw)
+    names = list_applied(steps) + _list_node_words(steps)
+    for step in view["steps"].values():
+        names += get_mapping(step, "pods")
+    return names
 
 
 def _read_steps(raw: Raw) -> list[JSON]:
@@ -49,14 +65,17 @@ def _list_hogs(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
         press = get_mapping(step, "press")
         if not press or press.get("once"):
             continue
-        pressed = [] if step.get("until") in FIRST_EVICTION else [step["name"]]
-        for later in steps[position + 1 :]:
-            if later.get("press") or (later.get("release") and not pressed):
-                break
-            pressed.append(later["name"])
-        if pressed:
-            running = [name for name in list_applied(steps[:position]) if name in pods]
-            additions.append(Addition(decision=decisions.PRESS, pods=running, steps=pressed))
+        running = [name for name in list_applied(steps[:position]) if name in pods]
+        awaited = EVICTIONS.fullmatch(step.get("until", ""))
+        evictions = int(awaited[1]) if awaited else 0
+        later = list(takewhile(lambda other: not other.get("press"), steps[position + 1 :]))
+        names = [other["name"] for other in (step, *later)]
+        additions.append(Addition(decision=decisions.PRESS, pods=pods, steps=names, evictions=evictions))
+        if evictions == 1:
+            # The hog has taken nothing back when this step ends.
+            names = [] if later and later[0].get("release") else names[1:]
+        if names:
+            additions.append(Addition(decision=decisions.PRESSED_PODS, pods=running, steps=names))
     return additions
 
 
@@ -70,8 +89,8 @@ def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
 
 USE = PodUse(
     pod_list="the `apply` of a step",
-    name_pods=lambda experiment: _name_pods(experiment.step_tables),
-    read_pods=lambda raw, view: _name_pods(_read_steps(raw)),
+    name_pods=_name_pods,
+    read_pods=_read_pods,
     plan_additions=lambda experiment: _list_hogs(experiment.step_tables, experiment.pods),
     read_additions=_read_hogs,
 )

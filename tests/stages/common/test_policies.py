@@ -3,6 +3,7 @@
 import pytest
 import yaml
 
+from lab.experiment import Experiment
 from lab.runner import claim_check
 from lab.stages import by_name
 from lab.stages.common import helper_pods, policies
@@ -19,7 +20,10 @@ def build(kind, name, namespace, spec):
 
 def load(folder, ranges, pods, cases=""):
     spec = {"containers": [{"name": "app", "image": "any"}]}
-    objects = [build("LimitRange", f"range-{number}", name, {"limits": []}) for number, name in enumerate(ranges)]
+    objects = [
+        build("LimitRange", f"range-{number}", name, {"limits": [{"type": "Pod"}]})
+        for number, name in enumerate(ranges)
+    ]
     objects += [build("Pod", f"pod-{number}", name, spec) for number, name in enumerate(pods)]
     folder.mkdir(exist_ok=True)
     return Scenario(cases=cases, manifests={"all.yaml": yaml.safe_dump_all(objects)}).load(folder)
@@ -78,3 +82,14 @@ def test_an_admission_policy_keeps_its_own_conditions():
     manifest = helper_pods.exempt(POLICY + "  matchConditions: [{name: mine, expression: 'true'}]\n")
     conditions = yaml.safe_load(manifest)["spec"]["matchConditions"]
     assert [condition["name"] for condition in conditions] == ["mine", "lab-helper-pods"]
+
+
+@pytest.mark.parametrize(
+    ("key", "is_refused"), [("services", False), ("requests.storage", False), ("limits.cpu", True)]
+)
+def test_only_a_quota_on_pods_keeps_them_apart(tmp_path, key, is_refused):
+    load(tmp_path, [], ["shop", "batch"])
+    (tmp_path / "manifests/quota.yaml").write_text(
+        yaml.safe_dump(build("ResourceQuota", "q", "shop", {"hard": {key: 1}}))
+    )
+    assert bool(policies.explain_conflict(CLASS, Experiment.load(tmp_path))) == is_refused
