@@ -258,6 +258,9 @@ class _ViewRecord:
             label = self._format_path(key)
             if self.is_mapping and UNKNOWN_KEYS in self._raw:
                 raise Missing(self._raw[UNKNOWN_KEYS].explain(f"{label} was not found, and the log"))
+            if self.is_mapping and not self._raw:
+                # A pod that never ran has no containers, and the stage knows why.
+                raise Unexplained(f"{label} was not measured")
             raise Missing(f"{label} was not measured: the record has no such value")
         child = self._get_child(key)
         if not isinstance(child, _ViewRecord):

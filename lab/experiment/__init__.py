@@ -83,6 +83,8 @@ class Experiment:
     """The invalid quantities and misspelt fields of each pod. They stop only a run that uses the pod."""
     kinds: Mapping[str, str] = field(default_factory=dict)
     """The kind of the manifest from which each pod comes."""
+    replicated: frozenset[str] = frozenset()
+    """The pods whose workloads ask for another number of pods than one."""
     merges_namespaces: bool = False
     """Whether the manifests of all namespaces share one. `lab try` places each pod with its own policies instead."""
     load_error: str = ""
@@ -136,6 +138,7 @@ class Experiment:
             misnamed=tuple(misnamed),
             mistakes=mistakes,
             kinds=manifests.kinds,
+            replicated=frozenset(manifests.replicated),
             merges_namespaces=True,
             source_digest=hash_folder(path.parent),
         )

@@ -52,6 +52,7 @@ class Manifests:
     origins: dict[str, str] = field(default_factory=dict)
     locations: dict[str, tuple[str, int]] = field(default_factory=dict)
     new_volumes: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    replicated: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
     mistakes: dict[str, list[str]] = field(default_factory=dict)
 
@@ -99,6 +100,7 @@ def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Call
     mistakes = list_pod_mistakes(spec)
     manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
     if count := _describe_count(item.value):
+        manifests.replicated.add(name)
         manifests.warnings.append(f"{item.file}: {kind} {name} has {count}, but the lab runs one pod")
 
 

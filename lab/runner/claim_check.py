@@ -89,10 +89,10 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
         if not names:
             continue
         stage = by_name[claim.stage]
-        applied = policies.list_policies(stage, experiment)
+        by_pod = policies.list_substitutions(stage, experiment)
         measured = {}
         for name in filter(pods.__contains__, names):
-            pod = policies.declare_assumption(pods[name], experiment.cases[name].written_namespace, applied)
+            pod = replace(pods[name], changes=pods[name].changes | by_pod.get(name, {}))
             measured[name] = pod.to_edited()
         if text := write_warning(claim, stage, measured, experiment.step_tables, stage.use.plan_additions(experiment)):
             warnings.append(f"claim {claim.id}: {text}")

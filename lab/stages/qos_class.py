@@ -11,7 +11,8 @@ from lab.kubernetes.kubectl import parse_object
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
-from lab.stages.common import displacement, inside
+from lab.stages import by_name
+from lab.stages.common import admission_waits, displacement, inside, policies
 from lab.stages.common.context import POD_START_S, RunningPod, StageContext, describe_failures
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
@@ -40,6 +41,8 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     """Save the API objects and cgroups of the pods that start. Return the reasons of those that do not."""
     names = ctx.experiment.select_pods(stage)
     ctx.apply_objects(stage)
+    if any(policy.counted for policy in policies.list_policies(by_name[stage], ctx.experiment)):
+        admission_waits.wait_for_quotas(ctx)
     ctx.delete_other_pods(names)
     unscheduled = [name for name in names if not ctx.experiment.cases[name].is_placed]
     running, failures = ctx.start_pods([name for name in names if name not in unscheduled])

@@ -13,7 +13,7 @@ STORED_IDS = """
     running-state missing-image service-account priority-class runtime-class runtime-handler image-and-command defaults
     restart-policy probes-and-hooks variables volumes network user page-cache security-profiles placement devices
     device-quota image-pull api-token new-volumes persistent-volumes missing-objects hosts no-services
-    api-access image-volumes busybox-args volume-stats namespace
+    api-access image-volumes busybox-args volume-stats namespace one-replica only-pods
 """
 
 

@@ -333,6 +333,13 @@ ASSUMED_POLICIES = (
         applies=lambda pod: "ResourceQuota" in pod.effects["namespace"].names,
     ),
 )
+_ONE_POD = Decision(
+    values=QUOTA,
+    action="charges the quota only one pod for each workload",
+    remedy="to see whether all are admitted, apply the manifests with kubectl after `lab try --keep`",
+)
+OWN_REPLICAS = (_ONE_POD,)
+OTHER_REPLICAS = (replace(_ONE_POD, values=QUOTA | _FROM_RESOURCES | CONTAINER_SETTINGS),)
 
 # What a stage adds around the pods.
 DEFAULT_QUOTA = Decision(

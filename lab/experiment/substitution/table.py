@@ -403,7 +403,20 @@ ASSUMED_NAMESPACE = Substitution(
     reason="the policy applies to the pod, although only one of them names a namespace",
     decides=decisions.ASSUMED_POLICIES,
 )
-ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, ASSUMED_NAMESPACE, NO_SERVICES, VOLUME_STATS)}
+ONE_REPLICA = Substitution(
+    id="one-replica",
+    name="replicas",
+    reason="only one counts against the quota",
+    decides=decisions.OWN_REPLICAS,
+)
+ONLY_PODS = Substitution(
+    id="only-pods",
+    name="workloads",
+    reason="only one pod of each counts against the quota, so a cluster may refuse this pod",
+    decides=decisions.OTHER_REPLICAS,
+)
+_POLICY_ROWS = (ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS)
+ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, *_POLICY_ROWS, NO_SERVICES, VOLUME_STATS)}
 _RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row not in (API_ACCESS, BUSYBOX_ARGS)))
 
 

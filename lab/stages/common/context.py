@@ -108,8 +108,8 @@ class StageContext:
     """The pods that were rejected, do not fit or crash. Another attempt would not change that."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
-    namespace_policies: list[policies.Resident] = field(default_factory=list)
-    """The LimitRanges and ResourceQuotas of this stage."""
+    policy_substitutions: policies.Substitutions = field(default_factory=dict)
+    """By pod, once the objects of the stage are applied."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
     admitted: frozenset[str] = frozenset()
     """The cases that have passed :meth:`admit_pods`. They are created without another dry run."""
@@ -314,7 +314,7 @@ class StageContext:
             pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
         file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
-        pod = policies.declare_assumption(pod, case.written_namespace, self.namespace_policies)
+        pod = replace(pod, changes=pod.changes | self.policy_substitutions.get(name, {}))
         rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
         response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text), rejection)
         for warning in list_warnings(response.stderr):
@@ -394,7 +394,7 @@ class StageContext:
             manifests.add(manifest)
         if rejections:
             self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
-        self.namespace_policies[:] = policies.list_policies(by_name[stage], self.experiment)
+        self.policy_substitutions.update(policies.list_substitutions(by_name[stage], self.experiment))
         self.wait_for_policies([name for name, _ in (*stale, *wanted)])
 
     def _delete_objects(self, manifest: str) -> None:

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import yaml
@@ -23,9 +23,9 @@ import yaml
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment import HELPERS, NAMESPACE, Experiment
-from lab.experiment.render import SYSTEM_PREFIX, choose_namespace
-from lab.experiment.substitution.draft import Substituted
-from lab.experiment.substitution.table import ASSUMED_NAMESPACE
+from lab.experiment.render import choose_namespace
+from lab.experiment.substitution.draft import Substitution
+from lab.experiment.substitution.table import ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS
 from lab.manifest.workloads import get_mapping, list_mappings
 
 if TYPE_CHECKING:
@@ -34,6 +34,8 @@ if TYPE_CHECKING:
 
 POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages-.+|(requests|limits)\.(?!storage$).+")
 """What a quota can count of a pod: see ``MatchingResources`` in pkg/quota/v1/evaluator/core/pods.go."""
+WORKLOAD_COUNT = re.compile(r"count/\w+\.(apps|batch)|(count/)?replicationcontrollers")
+Substitutions = dict[str, dict[Substitution, list[str]]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,6 +47,8 @@ class Resident:
     case: str = ""
     written: str
     actual: str
+    counted: tuple[str, ...] = ()
+    """The resources that a quota limits."""
 
     def __str__(self) -> str:
         place = f"of namespace {self.written}" if self.written else "without a namespace"
@@ -71,6 +75,7 @@ def list_policies(stage: Stage, experiment: Experiment) -> list[Resident]:
                     case=name,
                     written=str(obj["metadata"].get("namespace") or ""),
                     actual=choose_namespace(obj, stage.use.namespace or NAMESPACE),
+                    counted=_list_counted(obj),
                 )
                 policies.append(policy)
     return policies
@@ -80,7 +85,12 @@ def _concerns_pods(obj: JSON) -> bool:
     spec = get_mapping(obj, "spec")
     if obj["kind"] == "LimitRange":
         return any(limit.get("type") in ("Container", "Pod") for limit in list_mappings(spec, "limits"))
-    return obj["kind"] == "ResourceQuota" and any(POD_RESOURCE.fullmatch(str(key)) for key in get_mapping(spec, "hard"))
+    return obj["kind"] == "ResourceQuota" and bool(_list_counted(obj))
+
+
+def _list_counted(quota: JSON) -> tuple[str, ...]:
+    keys = map(str, get_mapping(get_mapping(quota, "spec"), "hard"))
+    return tuple(key for key in keys if POD_RESOURCE.fullmatch(key) or WORKLOAD_COUNT.fullmatch(key))
 
 
 def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
@@ -172,13 +182,26 @@ def validate(stage: Stage, experiment: Experiment) -> None:
         raise UsageError(conflict)
 
 
-def declare_assumption(pod: Substituted, written: str, policies: Iterable[Resident]) -> Substituted:
-    """Add a substitution if only a pod or only one of these policies names a namespace."""
-    kinds = []
-    for policy in policies:
-        is_assumed = bool(policy.written) != bool(written) and not policy.written.startswith(SYSTEM_PREFIX)
-        if is_assumed and (policy.written or written) not in ("default", NAMESPACE):
-            kinds.append(policy.kind)
-    if not kinds:
-        return pod
-    return replace(pod, changes={**pod.changes, ASSUMED_NAMESPACE: sorted(set(kinds))})
+def list_substitutions(stage: Stage, experiment: Experiment) -> Substitutions:
+    """Return, for each pod, the substitutions that follow from the policies of a stage."""
+    policies = list_policies(stage, experiment)
+    by_pod: Substitutions = {}
+    replicated: list[str] = []
+    workloads: list[str] = []
+    for pod in _list_pods(stage, experiment) if policies else ():
+        reaching = [policy for policy in policies if policy.reaches(pod)]
+        counted = {key for policy in reaching for key in policy.counted}
+        rows = {ASSUMED_NAMESPACE: sorted({policy.kind for policy in reaching if _is_assumed(policy, pod)})}
+        if experiment.kinds.get(pod.name, "Pod") != "Pod" and any(map(WORKLOAD_COUNT.fullmatch, counted)):
+            workloads.append(pod.name)
+        rows[ONLY_PODS] = replicated + workloads
+        if counted and pod.name in experiment.replicated:
+            replicated.append(pod.name)
+            rows[ONE_REPLICA] = [pod.name]
+        by_pod[pod.name] = {row: names for row, names in rows.items() if names}
+    return by_pod
+
+
+def _is_assumed(policy: Resident, pod: Resident) -> bool:
+    is_half_named = bool(policy.written) != bool(pod.written)
+    return is_half_named and (policy.written or pod.written) not in ("default", NAMESPACE)
