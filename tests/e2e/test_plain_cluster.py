@@ -1,0 +1,203 @@
+"""The class, kernel and quota stages against an outside oracle: the same objects under plain kubectl.
+
+Each value of the plain cluster becomes a claim, which the lab judges on the same node. LAB_TEST_SEED selects other
+folders.
+"""
+
+import os
+import re
+import time
+from collections import Counter
+from dataclasses import dataclass, replace
+
+import pytest
+import yaml
+
+from lab.cli.setup import make_lab
+from lab.core.model import Cell, Judgement, UsageError, Verdict
+from lab.experiment import Experiment
+from lab.nodes.contract import NodeOptions
+from lab.runner.attempt import store_attempt
+from lab.runner.cell_run import CellRun
+from lab.runner.plan import Plan, new_run_id
+from lab.runner.validation import validate_settings
+from lab.stages import by_name
+from lab.stages.common.contract import Options
+from tests.conftest import NEWEST
+from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_pod_spec
+from tests.e2e.plain_cluster import collect_outcomes
+
+pytestmark = pytest.mark.scenario
+
+SEED = int(os.environ.get("LAB_TEST_SEED", "1"))
+FOLDERS = generate(SEED, 30)
+STAGES = ("class", "kernel", "quota")
+CELL = Cell(distro="upstream", version=NEWEST)
+PLAN = Plan(
+    run_id=new_run_id(),
+    cells=(CELL,),
+    stages=tuple(by_name[name] for name in STAGES),
+    options=Options(quick=True),
+    seed=SEED,
+)
+REQUIRED_CASES = {
+    *KINDS,
+    *("Guaranteed", "Burstable", "BestEffort", "admitted", "refused"),
+    *("init", "sidecar", "priority"),
+    *("1 namespaces", "2 namespaces", "3 namespaces"),
+    *("LimitRange here", "LimitRange elsewhere", "ResourceQuota here", "ResourceQuota elsewhere"),
+    "without the default quota",
+}
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """A value of the plain cluster, or None if it has none, and the lab's verdict on the claim that it is equal."""
+
+    folder: Folder
+    workload: dict
+    stage: str
+    expression: str
+    expected: object
+    rejection: str
+    judgement: Judgement | None = None
+
+    @property
+    def result(self):
+        if self.judgement.verdict is Verdict.UNKNOWN:
+            # The amounts that follow depend on the other pods.
+            reason = re.split(r"[,;]", self.rejection)[0].strip("[")
+            return "rejected" if reason and reason in self.judgement.reason else "different"
+        if self.judgement.verdict is Verdict.HELD and self.expected is not None:
+            return "equal"
+        return "declared" if self.judgement.warning else "different"
+
+    def format_claim(self, name):
+        expected = self.expression if self.expected is None else repr(self.expected)
+        condition = f"{self.expression} == {expected}"
+        claim = {"id": name, "stage": self.stage, "title": name, "when": "True"}
+        claim |= {"predict": condition, "falsify": f"not ({condition})"}
+        return f"```yaml\n{yaml.safe_dump(claim)}```\n"
+
+    def describe(self):
+        plain = f"{self.stage}: {self.expression} is {self.expected!r} ({self.rejection or 'it runs'})"
+        return f"{plain}, but {self.judgement.verdict.name}: {self.judgement.reason}"
+
+    def list_cases(self):
+        """Name what this comparison covers."""
+        cases = {self.workload["kind"], self.expected, f"{len(self.folder.list_namespaces())} namespaces"}
+        cases.update(name for name in ("init", "sidecar") if f"['{name}']" in self.expression)
+        if "priorityClassName" in get_pod_spec(self.workload):
+            cases.add("priority")
+        if self.stage == "quota" and not self.folder.has_default_quota:
+            cases.add("without the default quota")
+        for kind in ("LimitRange", "ResourceQuota"):
+            for namespace in self.folder.list_namespaces(kind):
+                place = "here" if namespace == self.folder.get_namespace(self.workload) else "elsewhere"
+                cases.add(f"{kind} {place}")
+        return cases
+
+
+def list_comparisons(folder, workloads, outcomes):
+    """Return them by the ID of their claim."""
+    comparisons = []
+    for workload in workloads:
+        name = get_name(workload)
+        outcome = outcomes[name]
+        for stage in STAGES:
+            for key, value in outcome.values[stage].items():
+                expression = f"pods['{name}'].{key}"
+                comparisons.append(Comparison(folder, workload, stage, expression, value, outcome.rejection))
+    return {f"value-{number}": comparison for number, comparison in enumerate(comparisons)}
+
+
+def write_folder(path, folder, workloads, comparisons):
+    settings = []
+    for stage in STAGES:
+        settings.append(f"[stages.{stage}]")
+        if workloads != folder.workloads:
+            settings.append(f"pods = {[get_name(workload) for workload in workloads]}")
+        if stage == "quota" and not folder.has_default_quota:
+            settings.append("default_quota = false")
+    claims = [comparison.format_claim(name) for name, comparison in comparisons.items()]
+    (path / "manifests").mkdir(parents=True, exist_ok=True)
+    (path / "manifests/cases.toml").write_text("\n".join(settings))
+    (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(folder.objects + folder.workloads))
+    (path / "CLAIM.md").write_text("\n".join(claims))
+
+
+def measure(lab, cluster):
+    """Return the verdicts by claim, and clear the lab's namespaces for the next folder."""
+    run = CellRun(CELL, PLAN.stages, PLAN, lab)
+    run.cluster = cluster
+    readings = [store_attempt(stage, run) for stage in PLAN.stages]
+    for namespace in ("lab", "lab-quota"):
+        kinds = "pods,limitranges,resourcequotas"
+        cluster.kubectl.call("delete", kinds, "-n", namespace, "--all", "--force", "--wait=false")
+    return {judgement.claim: judgement for reading in readings for judgement in reading.judgements}
+
+
+def select_first_namespace(folder):
+    namespace = folder.get_namespace(folder.workloads[0])
+    return [workload for workload in folder.workloads if folder.get_namespace(workload) == namespace]
+
+
+@pytest.fixture
+def load_lab(cache, artifacts, monkeypatch):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    return lambda experiment: make_lab(experiment, "local", NodeOptions(), None, artifacts)
+
+
+@pytest.fixture
+def cluster(load_lab, tmp_path):
+    """A cluster with all default controllers."""
+    lab = load_lab(Experiment.from_cases(tmp_path, {}, {}))
+    files = lab.kubernetes.prepare(CELL, "local")
+    with lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
+        node.set_up()
+        installed = lab.kubernetes.install(node, CELL)
+        installed.extend(with_services=False, is_for_work=False)
+        yield installed.read_again()
+
+
+def test_each_value_is_that_of_a_plain_cluster_or_its_difference_is_declared(cluster, load_lab, tmp_path):
+    outcomes = collect_outcomes(cluster, FOLDERS)
+    compared = []
+    faults = []
+
+    def compare(folder, workloads):
+        """Return the plan's refusal, if any."""
+        comparisons = list_comparisons(folder, workloads, outcomes)
+        write_folder(tmp_path / folder.name, folder, workloads, comparisons)
+        try:
+            lab = load_lab(Experiment.load(tmp_path / folder.name))
+            validate_settings(PLAN, lab)
+        except UsageError as error:
+            print(f"{folder.name}: {error}")
+            return str(error)
+        judgements = measure(lab, cluster)
+        judged = [replace(comparison, judgement=judgements[name]) for name, comparison in comparisons.items()]
+        compared.extend(judged)
+        differences = [comparison.describe() for comparison in judged if comparison.result == "different"]
+        faults.extend(differences)
+        print(f"{folder.name}: {Counter(comparison.result for comparison in judged)}", *differences, sep="\n  ")
+        return ""
+
+    for folder in FOLDERS:
+        refusal = compare(folder, folder.workloads)
+        if refusal and len(folder.list_namespaces(*KINDS)) > 1:
+            # Follow the advice of the refusal.
+            refusal = compare(folder, select_first_namespace(folder))
+        if refusal:
+            faults.append(f"{folder.name} is refused with the pods of one namespace: {refusal}")
+
+    results = Counter(comparison.result for comparison in compared)
+    print(results)
+    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}, in {tmp_path}:", *faults])
+    reached = set().union(*(comparison.list_cases() for comparison in compared if comparison.result == "equal"))
+    assert REQUIRED_CASES - reached == set()
+    assert {comparison.stage for comparison in compared if comparison.result == "rejected"} == set(STAGES)
+    # A warning beside every verdict would declare any difference.
+    warned = [comparison for comparison in compared if comparison.judgement.warning]
+    assert results["declared"] > 0
+    assert len(warned) < 0.2 * len(compared)
