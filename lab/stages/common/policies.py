@@ -185,10 +185,12 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 def list_substitutions(stage: Stage, experiment: Experiment) -> Substitutions:
     """Return, for each pod, the substitutions that follow from the policies of a stage."""
     policies = list_policies(stage, experiment)
+    if not policies:
+        return {}
     by_pod: Substitutions = {}
     replicated: list[str] = []
     workloads: list[str] = []
-    for pod in _list_pods(stage, experiment) if policies else ():
+    for pod in _list_pods(stage, experiment):
         reaching = [policy for policy in policies if policy.reaches(pod)]
         counted = {key for policy in reaching for key in policy.counted}
         rows = {ASSUMED_NAMESPACE: sorted({policy.kind for policy in reaching if _is_assumed(policy, pod)})}
