@@ -12,6 +12,7 @@ For example, a package update on a 4 GB droplet fills the page cache, whose acti
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -24,11 +25,12 @@ from lab.kubernetes.readback import query_kubelet
 from lab.kubernetes.status import Status
 from lab.nodes import find_provider, page_cache
 from lab.nodes.contract import Node
-from lab.nodes.host import Deadline
+from lab.nodes.host import Command, Deadline, Host
 from lab.rules.quantities import parse_memory_bytes
 
 SUMMARY = "stats/summary?only_cpu_and_memory=true"
 TAINT = "node.kubernetes.io/memory-pressure"
+THRESHOLDS = ("evictionHard", "evictionSoft")
 SPARE_MIB = 256
 """The margin above the eviction threshold, for the runtime's processes and new page cache."""
 DROP_INTERVAL_S = 5.0
@@ -133,9 +135,18 @@ def read_sample(node: Node, credentials: str) -> NodeMemorySample | None:
     try:
         summary = query_kubelet(node.host, credentials, SUMMARY)
         configz = query_kubelet(node.host, credentials, "configz")
-        return parse_sample(summary, configz, ("evictionHard", "evictionSoft"))
+        return parse_sample(summary, configz, THRESHOLDS)
     except (CommandError, ParseError):
         return None
+
+
+def read_meminfo_mib(host: Host, *names: str) -> list[int]:
+    """Return these figures of /proc/meminfo."""
+    text = host.run(Command(argv=("cat", "/proc/meminfo"), repeatable=True)).stdout
+    sizes_kib = dict(re.findall(r"^(\S+): +(\d+) kB$", text, flags=re.MULTILINE))
+    if absent := [name for name in names if name not in sizes_kib]:
+        raise ParseError(f"/proc/meminfo lacks {', '.join(absent)}", text)
+    return [int(sizes_kib[name]) // 1024 for name in names]
 
 
 def parse_sample(summary: str, configz: str, settings: Sequence[str]) -> NodeMemorySample:
@@ -144,15 +155,19 @@ def parse_sample(summary: str, configz: str, settings: Sequence[str]) -> NodeMem
     if not memory.keys() >= {"time", "availableBytes", "workingSetBytes"}:
         raise ParseError("the kubelet's summary lacks the node's memory", summary)
     capacity_bytes = memory["availableBytes"] + memory["workingSetBytes"]
-    config = parse_object(configz)["kubeletconfig"]
-    thresholds = [config.get(name, {}).get("memory.available", "0%") for name in settings]
-    threshold_bytes = max(_parse_threshold_bytes(threshold, capacity_bytes) for threshold in thresholds)
     return NodeMemorySample(
         sampled_at=memory["time"],
         available_mib=memory["availableBytes"] // MIB,
         used_mib=memory["workingSetBytes"] // MIB,
-        threshold_mib=threshold_bytes // MIB,
+        threshold_mib=parse_threshold_mib(configz, settings, capacity_bytes),
     )
+
+
+def parse_threshold_mib(configz: str, settings: Sequence[str], capacity_bytes: int) -> int:
+    """Return the highest threshold among these ``settings`` of the kubelet."""
+    config = parse_object(configz)["kubeletconfig"]
+    thresholds = [config.get(name, {}).get("memory.available", "0%") for name in settings]
+    return max(_parse_threshold_bytes(threshold, capacity_bytes) for threshold in thresholds) // MIB
 
 
 def _parse_threshold_bytes(threshold: str, capacity_bytes: int) -> int:

@@ -7,6 +7,8 @@ import pytest
 
 from lab.core.model import ResultsError, Stamp
 from lab.experiment import Experiment
+from lab.experiment.loads import build_command
+from lab.experiment.schema import Load
 from lab.report.analysis import build_analyses
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import REVISION, SOURCES, list_missed_changes
@@ -15,6 +17,7 @@ from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.conftest import ROOT
+from tests.helpers.hog_output import build_hog_output
 from tests.results.test_identity import NEW, OLD, WEB, list_places, make_lab, measure, select_stored  # noqa: F401
 
 # ruff: noqa: F811
@@ -187,3 +190,27 @@ def test_an_earlier_attempt_is_set_apart_if_its_wait_could_differ(make_lab, tmp_
     old = measure(lab, OLD, stage=STEPS, raw=raw, extra={REVISION: 5})
 
     assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected
+
+
+def list_eviction_changes(lab, revision, raw):
+    attempt = measure(lab, NEW, stage=by_name["eviction"], raw=raw, extra={REVISION: revision})
+    return [change.name for change in list_missed_changes(attempt, lab.experiment)]
+
+
+@pytest.mark.parametrize(("kubelet_mib", "ok", "changes"), [(224, False, ["target"]), (190, True, []), (90, False, [])])
+def test_only_a_hog_that_missed_the_threshold_is_set_apart(make_lab, kubelet_mib, ok, changes):
+    config = {"kubeletconfig": {"evictionHard": {"memory.available": "5%"}}}
+    hog = build_hog_output(kubelet_mib=kubelet_mib, kernel_mib=105, ok=ok)
+
+    assert list_eviction_changes(make_lab(WEB), 10, {"configz.json": json.dumps(config), "2-hog.jsonl": hog}) == changes
+
+
+@pytest.mark.parametrize(
+    ("revision", "load", "changes"),
+    [(9, "file_mib", ["files"]), (9, "write_mib", ["files"]), (9, "memory_mib", []), (10, "file_mib", [])],
+)
+def test_eviction_pods_with_files_are_set_apart_unless_the_stage_waited(make_lab, revision, load, changes):
+    pod = {"spec": {"containers": [{"command": build_command(Load(**{load: 50}))}]}}
+    raw = {"1-pods-before.json": json.dumps({"items": [pod]})}
+
+    assert list_eviction_changes(make_lab(WEB), revision, raw) == changes

@@ -93,6 +93,7 @@ EDITS = {
     "steps.delete": edit_step("delete", "delete", "plain"),
     **{f"steps.resize.{key}": edit_step("resize", f"resize.{key}", value) for key, value in RESIZES.items()},
     "steps.press.available": edit_step("press", "press.available", "2Gi"),
+    "steps.press.once": edit_step("press", "press.once", True),
     "steps.release": edit("steps", "steps.5", {"name": "wait", "release": True}),
     "steps.wait": edit_step("wait", "wait", "2 s"),
     "steps.kubelet": edit_step("kubelet", "kubelet.maxPods", 20),

@@ -8,18 +8,21 @@ An attempt of a revision that is newer than this release is always set apart.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 
-from lab.core.model import JSON, Stamp, sha256_text
+from lab.core.model import JSON, ParseError, Stamp, sha256_text
 from lab.experiment import Experiment, dry_runs
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
+from lab.observe.lines import parse_records
 from lab.observe.pods import has_readiness_probes
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages.cpu import loads
+from lab.stages.eviction.crossing import find_miss
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
@@ -28,6 +31,11 @@ REVISION = "revision"
 """The key in an attempt's ``extra`` of the revision that measured it."""
 WRITTEN_LOADS = 10
 """The first revision whose cpu stage runs the loads as they are written."""
+STEADY_FILES = 10
+"""The first revision whose eviction stages wait until the working sets of pods with files are steady."""
+EVICTION_STAGES = ("eviction", "eviction-priority")
+FILE_LOADS = ("dd of=/file ", "echo lab-write done")
+"""Parts of the commands that earlier revisions gave a container with ``file_mib`` or ``write_mib``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,10 +165,39 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
 
 def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether the hog would now leave less memory, or wait longer for a soft threshold."""
-    if attempt.stage not in ("eviction", "eviction-priority"):
+    if attempt.stage not in EVICTION_STAGES:
         return False
     threshold = select_threshold(recorded.read_kubelet_config(attempt), experiment.node.memory_mib)
     return 0 < threshold.target_mib < 1000 or threshold.grace_s >= LONG_GRACE_S
+
+
+def _missed_the_threshold(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the kubelet saw no shortage at the hog's target. Other attempts have a valid order."""
+    if attempt.stage not in EVICTION_STAGES:
+        return False
+    config = recorded.read_kubelet_config(attempt)
+    for name in attempt.files:
+        if not name.endswith("-hog.jsonl"):
+            continue
+        text = (attempt.path / name).read_text()
+        # The stage's parser reports output that is cut.
+        with suppress(ParseError):
+            if find_miss(parse_records(text, "hog", 3, or_version=2), config):
+                return True
+    return False
+
+
+def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the hog may have started before the files of a pod were in its working set."""
+    if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= STEADY_FILES:
+        return False
+    for pod in list_mappings(recorded.read_json(attempt, "raw/1-pods-before.json"), "items"):
+        spec = get_mapping(pod, "spec")
+        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+            command = " ".join(container.get("command", ()))
+            if any(load in command for load in FILE_LOADS):
+                return True
+    return False
 
 
 def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
@@ -300,6 +337,18 @@ CHANGES = (
         name="quotas",
         before="the quota stage did not wait until your own quotas applied",
         affects=_has_further_quotas,
+    ),
+    RevisionChange(
+        revision=11,
+        name="target",
+        before="the eviction stages took only MemAvailable below the threshold, and not the kubelet's own figure",
+        affects=_missed_the_threshold,
+    ),
+    RevisionChange(
+        revision=11,
+        name="files",
+        before="the eviction stages did not wait until the working set of a pod with files was steady",
+        affects=_did_not_wait_for_files,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from typing import NoReturn
 
+from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
 from lab.experiment import NAMESPACE
+from lab.kubernetes import pressure
 from lab.kubernetes.contract import KUBELET_URL
-from lab.stages.common.context import RunningPod, StageContext
-from lab.stages.eviction.threshold import Threshold
+from lab.kubernetes.kubectl import parse_object
+from lab.kubernetes.readback import query_kubelet
+from lab.nodes.host import Deadline
+from lab.observe.lines import parse_records
+from lab.stages.common.context import RunningPod, StageContext, poll
+from lab.stages.eviction.crossing import Available, find_miss
+from lab.stages.eviction.headroom import SAMPLE_S
+from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold
 
 SPARED_HOLD_S = 30
 """How long the pressure lasts once only critical pods are left: three rounds in which the kubelet can spare them."""
@@ -16,11 +28,11 @@ SPARED_HOLD_S = 30
 def press(
     ctx: StageContext, started: Mapping[str, RunningPod], critical: set[str], threshold: Threshold, number: int
 ) -> None:
-    """Keep the node below the threshold until only critical pods are left."""
+    """Keep the node below the threshold until only critical pods are left. Raise NodeError if that is unsafe."""
+    target_mib = _choose_target_mib(ctx, threshold, number)
     cursor = ctx.get_journal_cursor()
     args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
     evictable = {name: pod.uid for name, pod in started.items() if f"{NAMESPACE}/{name}" not in critical}
-    target_mib = min(ctx.params["target_mib"], threshold.target_mib)
     floor_mib = min(ctx.params["floor_mib"], target_mib // 2)
     # The memory of an evicted pod can end the pressure for a moment, which restarts the grace period.
     deadline_s = ctx.params["deadline_s"] + len(evictable) * (threshold.grace_s + threshold.pod_grace_s)
@@ -31,7 +43,7 @@ def press(
     args += [f"target_mib={target_mib}", f"floor_mib={floor_mib}", f"deadline_s={deadline_s}", f"hold_s={hold_s}"]
     args += [f"{name}={uid}" for name, uid in evictable.items()]
     limit_s = deadline_s + hold_s + 90.0
-    _, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit_s)
+    output, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit_s)
     if problem:
         ctx.progress(f"repetition {number}: {problem}")
     ctx.save(f"{number}-kubelet.log", ctx.read_journal(cursor, unit=ctx.cluster.kubelet_unit))
@@ -40,3 +52,55 @@ def press(
     ctx.save(f"{number}-node-after.json", ctx.get_node_json())
     warnings = ctx.kubectl.get_text("events", "-A", "--field-selector", "type=Warning")
     ctx.save(f"{number}-events.json", warnings)
+    # The parser reports output that is cut.
+    with suppress(ParseError):
+        config = parse_object(ctx.cluster.texts["configz.json"])["kubeletconfig"]
+        if missed := find_miss(parse_records(output, "hog", 3), config):
+            give_up(ctx, _explain_unsafe(threshold, missed))
+
+
+def give_up(ctx: StageContext, reason: str) -> NoReturn:
+    """End a stage whose hog cannot run as the experiment asks. Another attempt would not change that."""
+    ctx.unstartable.add("hog")
+    raise NodeError(reason)
+
+
+def _choose_target_mib(ctx: StageContext, threshold: Threshold, number: int) -> int:
+    """Return the MemAvailable that the hog holds.
+
+    The kubelet's first sample can be older than the pods' allocations, so only a later one can lower the target.
+    """
+    highest_mib = min(int(ctx.params["target_mib"]), threshold.target_mib)
+    times: set[str] = set()
+
+    def probe() -> tuple[Available | None, str]:
+        try:
+            summary = query_kubelet(ctx.host, ctx.cluster.credentials_folder, pressure.SUMMARY)
+            sample = pressure.parse_sample(summary, ctx.cluster.texts["configz.json"], ("evictionHard",))
+            kernel_mib, cache_mib = pressure.read_meminfo_mib(ctx.host, "MemAvailable", "Active(file)")
+        except (CommandError, ParseError) as error:
+            return None, str(error)
+        times.add(sample.sampled_at)
+        figures = Available(kubelet_mib=sample.available_mib, kernel_mib=kernel_mib, active_cache_mib=cache_mib)
+        if len(times) > 1 or figures.choose_target_mib(threshold.mib, highest_mib) == highest_mib:
+            return figures, ""
+        return None, f"no sample since {sample.sampled_at}"
+
+    try:
+        available = poll(ctx, "the node's available memory", probe, Deadline.after(SAMPLE_S), trust_s=SAMPLE_S)
+    except WaitTimeout as error:
+        ctx.progress(f"cannot check that the hog will cross the threshold: {error}")
+        return highest_mib
+    ctx.save(f"{number}-available.json", json.dumps(asdict(available)) + "\n")
+    target_mib = available.choose_target_mib(threshold.mib, highest_mib)
+    if target_mib is None:
+        give_up(ctx, _explain_unsafe(threshold, available))
+    return target_mib
+
+
+def _explain_unsafe(threshold: Threshold, available: Available) -> str:
+    suggested_mib = max(available.suggest_mib(), threshold.mib + SHORTAGE_MIB // 2)
+    return (
+        f"the hog cannot safely cross the threshold of {threshold.mib} MiB on this node: {available.describe()}. "
+        f'Set "{SIGNAL}" = "{suggested_mib}Mi" or more in {threshold.setting}, under [kubelet] in cases.toml.'
+    )

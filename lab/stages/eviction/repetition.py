@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import json
 import re
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,6 +22,7 @@ from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_eviction_request
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
+from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
 """The tolerance between the hog's target and the median MemAvailable after the first eviction."""
@@ -151,6 +153,9 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
     order = _find_order(events, names, critical, spared, problems)
     if order is None and (completed := _list_completed(raw, number, cases)):
         problems.insert(0, f"{', '.join(completed)} exited before an eviction: raise or remove lives_s")
+    config = json.loads(raw.get("configz.json", "{}")).get("kubeletconfig", {})
+    if missed := find_miss(hog, config):
+        problems.insert(0, f"the hog did not cross the threshold: {missed.describe()}")
     evicted = _list_evictions(events, start, names)
     kills = _count_oom_kills(hog, texts["kernel.log"], problems)
     held_mib = _measure_available(hog, _time_first_decision(events, evicted, start, names), problems)

@@ -13,8 +13,8 @@ from lab.manifest.workloads import get_mapping
 from lab.rules.quantities import parse_memory_bytes, parse_quantity
 
 SIGNAL = "memory.available"
-MARGIN_MIB = 200
-"""The hog reads MemAvailable, which differs from the kubelet's figure, so it aims this far below the threshold."""
+SHORTAGE_MIB = 200
+"""The size of the shortage that the hog causes. The ``crossing`` module makes sure that the kubelet sees one."""
 LEAST_MIB = 180
 """The lowest threshold that the stage crosses. It is a little less than 5% of the default node."""
 LONG_GRACE_S = 240
@@ -37,7 +37,7 @@ class Threshold:
     @property
     def target_mib(self) -> int:
         """The most memory that the hog may leave available: 824 MiB for 1Gi, and 100 MiB for 200Mi."""
-        return max(self.mib - MARGIN_MIB, self.mib // 2)
+        return max(self.mib - SHORTAGE_MIB, self.mib // 2)
 
     def explain_unreachable(self) -> str:
         """Return why the stage cannot cross this threshold, or an empty string if it can."""
@@ -54,7 +54,7 @@ class Threshold:
             "pods in a step, add this step to cases.toml, and read `steps.pressure.evicted` in the claim:\n"
             "  [[steps]]\n"
             '  name = "pressure"\n'
-            f'  press = {{ available = "{self.target_mib}Mi" }}\n'
+            f'  press = {{ available = "{self.target_mib}Mi", once = true }}\n'
             '  until = "evicted 1"'
         )
 

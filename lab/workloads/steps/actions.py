@@ -7,29 +7,19 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from lab.core.formatting import MIB
 from lab.core.model import WaitTimeout
 from lab.experiment import NAMESPACE, NODE
-from lab.experiment.schema import Press, Resize, Step, to_tuple
-from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
+from lab.experiment.schema import Resize, Step, to_tuple
 from lab.kubernetes.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
-from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.admission import wait_for_namespace
 from lab.stages.common.context import StageContext, poll
+from lab.workloads.steps import hog
 from lab.workloads.steps.answers import ActionResult, combine_responses
 from lab.workloads.steps.commands import run_command, send_patch
 from lab.workloads.steps.components import list_restarts, restart_components
 
-HOG_UNIT = "lab-press.service"
 MIRROR_POD_S = 60.0
-STATISTICS_TIMEOUT_S = 90.0
-READ_SUMMARY = """\
-import json, sys
-sys.path.insert(0, sys.argv[1])
-from labnode import Summary
-print(json.dumps(Summary(*sys.argv[2:]).read()))
-"""
 
 
 def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
@@ -42,10 +32,9 @@ def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
     elif step.resize:
         answer = _resize(ctx, step.resize)
     elif step.press:
-        _start_hog(ctx, step.press)
+        hog.start(ctx, step, step.press)
     elif step.release:
-        # The hog may already have been OOM-killed.
-        ctx.host.run(Command(argv=("systemctl", "stop", HOG_UNIT), timeout_s=60, check=False))
+        hog.stop(ctx)
     elif step.exec:
         answer = run_command(ctx, step.exec, step.deadline_s)
     elif step.patch:
@@ -137,53 +126,3 @@ def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
     args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
     response = ctx.kubectl.call(*args, "--patch", json.dumps({"spec": spec}), check=False)
     return combine_responses([response])
-
-
-def _start_hog(ctx: StageContext, press: Press) -> None:
-    _wait_for_statistics(ctx)
-    target_mib = parse_memory_bytes(press.available) // MIB
-    as_unit = ("systemd-run", "--quiet", "--collect", f"--unit={HOG_UNIT}", "--slice=lab.slice")
-    hog = (
-        "python3",
-        f"{PROJECT_FOLDER}/node-scripts/hog.py",
-        f"url={KUBELET_URL}",
-        f"folder={ctx.cluster.credentials_folder}",
-        f"target_mib={target_mib}",
-        f"floor_mib={target_mib // 2}",
-        "deadline_s=3600",
-        "hold_s=3600",
-    )
-    ctx.host.run(Command(argv=(*as_unit, *hog)))
-
-
-def _wait_for_statistics(ctx: StageContext) -> None:
-    """Wait until the kubelet reports the memory of the running pods: its ranking uses cached statistics."""
-    argv = (
-        "python3",
-        "-c",
-        READ_SUMMARY,
-        f"{PROJECT_FOLDER}/node-scripts",
-        KUBELET_URL,
-        ctx.cluster.credentials_folder,
-    )
-
-    def probe() -> tuple[bool, str]:
-        pods = ctx.list_pods()
-        summary = ctx.host.run(Command(argv=argv, repeatable=True)).stdout
-        usage_bytes = json.loads(summary).get("pods", {})
-        lagging = []
-        for name in ctx.experiment.pods:
-            reported_bytes = usage_bytes.get(f"{NAMESPACE}/{name}") or 0
-            reported_mib = reported_bytes // MIB
-            expected_mib = ctx.experiment.cases[name].allocated_mib
-            if read_status(pods.get(name)).is_running and reported_mib < expected_mib:
-                lagging.append(f"{name} uses {reported_mib} of {expected_mib} MiB")
-        return not lagging, ", ".join(lagging)
-
-    poll(
-        ctx,
-        "the kubelet to report the memory usage of the pods",
-        probe,
-        Deadline.after(STATISTICS_TIMEOUT_S),
-        interval_s=2.0,
-    )

@@ -33,6 +33,7 @@ from lab.workloads.steps.pod_events import (
     read_pod_events,
 )
 from lab.workloads.steps.replaced import explain_replaced
+from lab.workloads.steps.unseen_pressure import PressTracker
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
@@ -182,6 +183,8 @@ class StepResult:
     """The names of its raw files that have content, without the number of the step."""
     timing_starvation: Starvation | None = None
     """The evidence that work outside the node has distorted its duration."""
+    has_unseen_pressure: bool = False
+    """Whether its problem is that the kubelet saw no shortage under a ``press``."""
 
     @property
     def state(self) -> Snapshot | None:
@@ -202,6 +205,10 @@ class StepResults:
     """Whether real images ran under User-Mode Linux."""
     engine: Engine = field(default_factory=Engine)
 
+    def explain_unseen_pressure(self) -> str:
+        """Say why the kubelet saw no shortage under a ``press``; empty if there is no such step."""
+        return next((step.problem for step in self.steps.values() if step.has_unseen_pressure), "")
+
 
 def parse(raw: Raw) -> StepResults:
     """Parse every step. Output about the components remains current until a later step replaces it."""
@@ -211,6 +218,7 @@ def parse(raw: Raw) -> StepResults:
     timeline = Timeline()
     changes = ChangeReader()
     tracker = EventTracker()
+    presses = PressTracker()
     waits = Waits.from_raw(raw)
     applied: set[str] = set()
     for number, step in enumerate(plan["steps"], start=1):
@@ -226,6 +234,11 @@ def parse(raw: Raw) -> StepResults:
         # Releases up to 0.11.2 took such a step, and stored the refusal.
         if result.answer == "refused" and (problem := explain_replaced(step.get("patch", {}).get("object"), applied)):
             result = replace(result, answer=None, problem=problem)
+        if snapshot and result.answer:
+            start_s = 0.0 if result.duration_s is None else snapshot.time_s - result.duration_s
+            has_victims = bool(snapshot.ranking or snapshot.select(Kind.OOM_KILL))
+            if problem := presses.explain(step, files, start_s, snapshot.available_mib, has_victims=has_victims):
+                result = replace(result, problem=problem, has_unseen_pressure=True)
         steps[str(step["name"])] = result
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)

@@ -9,9 +9,10 @@ from __future__ import annotations
 import json
 import time
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
-from lab.core.model import CommandError, NodeError, NodeFault
+from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.masking import Masker
 from lab.experiment.schema import Step, to_tuple
@@ -21,11 +22,13 @@ from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.masked_output import build_masker, mask_output
 from lab.stages.common.real_images import strip_secrets
+from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
+from lab.workloads.steps import hog
 from lab.workloads.steps.actions import execute
 from lab.workloads.steps.answers import ActionResult
 from lab.workloads.steps.components import list_restarts
-from lab.workloads.steps.observation import parse
+from lab.workloads.steps.observation import StepResults, parse
 from lab.workloads.steps.pod_watch import PodWatch, watch_pods
 from lab.workloads.steps.report import notes, tables
 from lab.workloads.steps.settling import PodsStuck
@@ -38,6 +41,29 @@ from lab.workloads.steps.waits import SECONDS, SETTLED, Baseline, find_pod_name,
 
 def collect(ctx: StageContext) -> None:
     """Execute the steps in order."""
+    if any(step.press for step in ctx.experiment.steps):
+        _run_under_pressure(ctx)
+    else:
+        _run_steps(ctx)
+
+
+def _run_under_pressure(ctx: StageContext) -> None:
+    """If a step times out while the kubelet sees no shortage, report that cause with it."""
+    raw = dict(ctx.cluster.texts)
+
+    def save(name: str, text: str) -> None:
+        raw[name] = text
+        ctx.save(name, text)
+
+    try:
+        _run_steps(replace(ctx, save=save))
+    except WaitTimeout as error:
+        if cause := parse(raw).explain_unseen_pressure():
+            give_up(ctx, f"{cause} ({error})")
+        raise
+
+
+def _run_steps(ctx: StageContext) -> None:
     ctx = mask_output(ctx)
     steps = ctx.experiment.steps
     written = [strip_step(table) for table in ctx.experiment.step_tables]
@@ -144,7 +170,11 @@ def _list_applied(experiment: Experiment) -> list[str]:
 
 def select_scripts(experiment: Experiment) -> tuple[str, ...]:
     """Return the node scripts that only some experiments need."""
-    return (*inside.select_scripts(experiment, pods(experiment)), *select_log_scripts(experiment))
+    return (
+        *inside.select_scripts(experiment, pods(experiment)),
+        *select_log_scripts(experiment),
+        *hog.select_scripts(experiment),
+    )
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
@@ -183,5 +213,7 @@ STAGE = Stage(
     tables=tables,
     tables_for_claims=tables,
     notes=notes,
+    explain_missing=StepResults.explain_unseen_pressure,
+    is_final=lambda results: bool(results.explain_unseen_pressure()),
     format_upgrades=format_upgrade_table,
 )

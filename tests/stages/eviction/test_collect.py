@@ -19,6 +19,7 @@ from lab.stages.common.context import RunningPod
 from lab.stages.common.contract import Options
 from lab.stages.eviction import headroom, working_sets
 from tests.helpers.captures import EXPERIMENT
+from tests.helpers.hog_output import build_hog_output
 from tests.stages.node_programs import Clock
 
 STAGE = by_name["eviction"]
@@ -58,12 +59,16 @@ class FakeNode:
         self.arguments = {}
         self.pods = []
         self.working_sets = ""
+        self.hog = ""
+        self.kernel_mib = 3000
+        self.cache_mib = 0
         self.drop_error = ""
         self.is_dropping = False
         ctx = self.ctx = Mock(experiment=EXPERIMENT, params=STAGE.params(Options(reps=2)), take_turn=nullcontext)
         ctx.cluster.node = Mock(host=ctx.host, provider=provider, facts={"memory_mib": str(memory_mib)})
         config = {"evictionHard": {"memory.available": threshold}}
         ctx.cluster.texts = {"configz.json": json.dumps({"kubeletconfig": config})}
+        ctx.unstartable = set()
         ctx.save = self.save
         ctx.host.run = self.run
         ctx.measure = self.measure
@@ -83,6 +88,9 @@ class FakeNode:
         if command.argv[-1] == page_cache.DROP:
             self.actions.append("drop")
             return Completed(exit_status=int(bool(self.drop_error)), stdout="", stderr=self.drop_error, seconds=0)
+        if command.argv[-1] == "/proc/meminfo":
+            text = f"MemAvailable: {self.kernel_mib * 1024} kB\nActive(file): {self.cache_mib * 1024} kB\n"
+            return Completed(exit_status=0, stdout=text, stderr="", seconds=0)
         self.actions.append("summary")
         summary = self.summaries.pop(0) if len(self.summaries) > 1 else self.summaries[0]
         if isinstance(summary, Exception):
@@ -99,7 +107,7 @@ class FakeNode:
         assert self.is_dropping == (script != "hog.py"), "the cache is kept small until the hog starts"
         if script == "working_set.py" and self.working_sets:
             return self.working_sets, "working_set.py exited with status 1: Killed"
-        return "", ""
+        return self.hog, ""
 
     def fail(self, kind=NodeError):
         """Run the stage, which must fail before the hog starts. Return the message."""
@@ -122,7 +130,7 @@ def test_the_page_cache_is_dropped_before_every_repetition_and_enough_memory_cos
 
     STAGE.collect(node.ctx)
 
-    repetition = ["wait", "pods", "working_set.py", "hog.py"]
+    repetition = ["wait", "pods", "working_set.py", "summary", "hog.py"]
     assert node.actions == ["drop", "summary", *repetition, "drop", *repetition]
     assert clock.now == started_s
     assert node.saved["stats-summary.json"] == build_summary(LEAST_MIB)
@@ -188,7 +196,7 @@ def test_a_missing_figure_is_not_a_shortage(summary):
 
     STAGE.collect(node.ctx)
 
-    assert node.ctx.progress.call_args.args[0].startswith("cannot check that the pods fit")
+    assert node.ctx.progress.call_args_list[0].args[0].startswith("cannot check that the pods fit")
     assert node.actions.count("hog.py") == 2
 
 
@@ -293,11 +301,56 @@ def test_the_hog_follows_the_threshold(settings, target_mib, deadline_s):
     assert (int(hog["target_mib"]), float(hog["deadline_s"])) == (target_mib, deadline_s)
 
 
+def build_reserving_node(threshold, excess_mib):
+    """The kubelet's sample before the hog starts is outdated at first."""
+    outdated = build_summary(3900)
+    node = FakeNode(outdated, outdated, build_summary(3000 + excess_mib, "T2"), threshold=threshold)
+    node.ctx.experiment = replace(EXPERIMENT, kubelet=build_settings(threshold))
+    node.ctx.params["repetitions"] = 1
+    return node
+
+
+@pytest.mark.parametrize(
+    ("threshold", "excess_mib", "cache_mib", "target_mib"),
+    [("5%", 120, 0, 48), ("5%", 20, 100, 48), ("500Mi", 212, 0, 256), ("500Mi", -60, 90, 300), ("2Gi", 212, 0, 1000)],
+)
+def test_the_hog_crosses_the_threshold_by_the_figure_of_the_kubelet(threshold, excess_mib, cache_mib, target_mib):
+    node = build_reserving_node(threshold, excess_mib)
+    node.cache_mib = cache_mib
+
+    STAGE.collect(node.ctx)
+
+    assert int(node.arguments["hog.py"]["target_mib"]) == target_mib
+
+
+def test_without_a_safe_target_the_stage_stops_for_good_and_its_advice_works():
+    node = build_reserving_node("5%", 212)
+
+    message = node.fail()
+
+    assert "3212 MiB as available when MemAvailable is 3000 MiB" in message
+    assert '"memory.available" = "350Mi"' in message
+    assert node.ctx.unstartable
+    STAGE.collect(build_reserving_node("350Mi", 212).ctx)
+
+
+def test_a_hog_that_missed_the_threshold_is_not_repeated():
+    node = build_reserving_node("5%", 0)
+    node.ctx.params["repetitions"] = 2
+    node.hog = build_hog_output(kubelet_mib=224, kernel_mib=105, ok=False)
+
+    with pytest.raises(NodeError, match="224 MiB as available when MemAvailable is 105 MiB"):
+        STAGE.collect(node.ctx)
+
+    assert node.actions.count("hog.py") == 1
+    assert node.ctx.unstartable
+
+
 def test_a_percentage_that_is_too_low_on_this_node_fails_before_the_pods_start():
     node = FakeNode(build_summary(3000))
     node.ctx.experiment = replace(EXPERIMENT, kubelet=build_settings("2%"))
 
-    assert 'press = { available = "40Mi" }' in node.fail()
+    assert 'press = { available = "40Mi", once = true }' in node.fail()
     assert "pods" not in node.actions
 
 

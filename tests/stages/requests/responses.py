@@ -211,7 +211,17 @@ def read_journal(cluster, stdin, selector, cursor):
     return cluster.journal.read_from(cursor, KERNEL if selector == "--dmesg" else KUBELET)
 
 
-@responds_to(r"systemd-run .*/hog\.py .*")
+@responds_to(r"cat /proc/meminfo")
+def read_meminfo(cluster, stdin):
+    return "MemAvailable: 3500000 kB\nActive(file): 20000 kB\n"
+
+
+@responds_to(r"cat \S+/hog-once\.jsonl")
+def read_hog_output(cluster, stdin):
+    return '{"kind": "start", "program": "hog-once", "version": 1}\n{"kind": "end", "ok": true}\n'
+
+
+@responds_to(r"systemd-run .*/hog(?:_once)?\.py .*")
 def start_hog(cluster, stdin):
     cluster.change_pressure(True)
 

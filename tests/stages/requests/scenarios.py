@@ -148,6 +148,12 @@ SCENARIOS = {
         '{ name = "release", release = true }',
         cases="cases.web.memory_mib = 100",
     ),
+    "step-press-once": run_steps(
+        START,
+        '{ name = "press", press = { available = "1850Mi", once = true } }',
+        '{ name = "again", press = { available = "1000Mi", once = true } }',
+        '{ name = "release", release = true }',
+    ),
     "step-kubelet": run_steps(START, '{ name = "restart", kubelet = { maxPods = 20 } }'),
     "step-upgrade": run_steps(
         START,

@@ -15,7 +15,8 @@ from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.context import StageContext
 from lab.workloads.steps import stage
-from lab.workloads.steps.actions import HOG_UNIT, execute
+from lab.workloads.steps.actions import execute
+from lab.workloads.steps.hog import HOG_UNIT
 
 
 @pytest.fixture(autouse=True)
