@@ -14,10 +14,13 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.observe.lines import Record, filter_by_kind
-from lab.stages.eviction.threshold import select_threshold
+from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 
-SAFE_MIB = 32
-"""The least MemAvailable that a hog leaves, so that the kubelet acts and not the kernel's OOM killer."""
+SAFE_MIB = LEAST_MIB // 2
+"""The least MemAvailable that the hog holds. Below it, the kernel reclaims the programs' code: the kubelet's figure
+hardly falls, and at 60 MiB an emulated kubelet stopped answering."""
+ROOMY_MIB = 200
+"""The MemAvailable that a suggested threshold leaves."""
 BLOCK_MIB = 16
 """node-scripts/hog.py holds its target to within this."""
 LAST_SAMPLES = 30
@@ -51,7 +54,7 @@ class Available:
 
     def suggest_mib(self) -> int:
         """Return a round figure of the kubelet that the hog can safely get below."""
-        return math.ceil((2 * SAFE_MIB + max(0, self._margin_mib)) / 50) * 50
+        return math.ceil((ROOMY_MIB + max(0, self._margin_mib)) / 50) * 50
 
     def describe(self) -> str:
         """Return both figures in words."""

@@ -14,7 +14,7 @@ from lab.nodes.host import Command, Deadline
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.context import StageContext, poll
-from lab.stages.eviction.crossing import SAFE_MIB, Available
+from lab.stages.eviction.crossing import Available
 from lab.stages.eviction.hog import give_up
 
 HOG_UNIT = "lab-press.service"
@@ -22,6 +22,8 @@ AS_UNIT = ("systemd-run", "--quiet", "--collect", f"--unit={HOG_UNIT}", "--slice
 HOLD_S = 3600
 ONCE_SCRIPT = "hog_once.py"
 ONCE_OUTPUT = f"{PROJECT_FOLDER}/hog-once.jsonl"
+ONCE_FLOOR_MIB = 32
+"""The MemAvailable at which ``once`` gives up, so that the kernel's OOM killer does not act first."""
 ALLOCATION_TIMEOUT_S = 300
 STATISTICS_TIMEOUT_S = 90.0
 READ_SUMMARY = """\
@@ -65,7 +67,7 @@ def _build_argv(ctx: StageContext, script: str, **own_options: object) -> tuple[
 
 def _allocate_once(ctx: StageContext, target_mib: int, save_as: str) -> None:
     """Return when the memory is allocated. Raise NodeError if the target is not safe."""
-    hog = _build_argv(ctx, ONCE_SCRIPT, output=ONCE_OUTPUT, target_mib=target_mib, floor_mib=SAFE_MIB)
+    hog = _build_argv(ctx, ONCE_SCRIPT, output=ONCE_OUTPUT, target_mib=target_mib, floor_mib=ONCE_FLOOR_MIB)
     until_allocated = ("--service-type=forking", f"--property=TimeoutStartSec={ALLOCATION_TIMEOUT_S}")
     ctx.host.run(Command(argv=(*AS_UNIT, *until_allocated, *hog), timeout_s=ALLOCATION_TIMEOUT_S + 60))
     output = ctx.host.run(Command(argv=("cat", ONCE_OUTPUT), repeatable=True)).stdout

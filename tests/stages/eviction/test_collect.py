@@ -312,7 +312,7 @@ def build_reserving_node(threshold, excess_mib):
 
 @pytest.mark.parametrize(
     ("threshold", "excess_mib", "cache_mib", "target_mib"),
-    [("5%", 120, 0, 48), ("5%", 20, 100, 48), ("500Mi", 212, 0, 256), ("500Mi", -60, 90, 300), ("2Gi", 212, 0, 1000)],
+    [("5%", 20, 99, 90), ("10%", 90, 99, 179), ("500Mi", 212, 0, 256), ("500Mi", -60, 90, 300), ("2Gi", 212, 0, 1000)],
 )
 def test_the_hog_crosses_the_threshold_by_the_figure_of_the_kubelet(threshold, excess_mib, cache_mib, target_mib):
     node = build_reserving_node(threshold, excess_mib)
@@ -324,14 +324,14 @@ def test_the_hog_crosses_the_threshold_by_the_figure_of_the_kubelet(threshold, e
 
 
 def test_without_a_safe_target_the_stage_stops_for_good_and_its_advice_works():
-    node = build_reserving_node("5%", 212)
+    node = build_reserving_node("5%", 119)
 
     message = node.fail()
 
-    assert "3212 MiB as available when MemAvailable is 3000 MiB" in message
-    assert '"memory.available" = "350Mi"' in message
+    assert "3119 MiB as available when MemAvailable is 3000 MiB" in message
+    assert '"memory.available" = "400Mi"' in message
     assert node.ctx.unstartable
-    STAGE.collect(build_reserving_node("350Mi", 212).ctx)
+    STAGE.collect(build_reserving_node("400Mi", 119).ctx)
 
 
 def test_a_hog_that_missed_the_threshold_is_not_repeated():

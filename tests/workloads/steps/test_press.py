@@ -79,7 +79,7 @@ def test_once_stops_for_good_at_the_floor(monkeypatch):
     monkeypatch.setattr(hog, "_wait_for_statistics", MagicMock())
     (step,) = experiment.steps
 
-    with pytest.raises(NodeError, match=r"160 MiB as available when MemAvailable is 35 MiB.* by 200Mi"):
+    with pytest.raises(NodeError, match=r"160 MiB as available when MemAvailable is 35 MiB.* by 350Mi"):
         hog.start(ctx, step, step.press)
     assert ctx.unstartable
 
