@@ -54,7 +54,7 @@ class Threshold:
             "pods in a step, add this step to cases.toml, and read `steps.pressure.evicted` in the claim:\n"
             "  [[steps]]\n"
             '  name = "pressure"\n'
-            f'  press = {{ available = "{self.target_mib}Mi", once = true }}\n'
+            f'  press = {{ available = "{self.mib * 4 // 5}Mi", once = true }}\n'
             '  until = "evicted 1"'
         )
 

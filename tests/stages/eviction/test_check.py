@@ -68,7 +68,7 @@ def set_hard(threshold):
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        (set_hard("100Mi"), 'press = { available = "50Mi", once = true }'),
+        (set_hard("100Mi"), 'press = { available = "80Mi", once = true }'),
         (set_hard("2.5%"), "evicts below 102 MiB"),
         (set_hard("100%"), "sets no eviction threshold"),
         (set_hard("much%"), "use a quantity or a percentage"),

@@ -350,7 +350,7 @@ def test_a_percentage_that_is_too_low_on_this_node_fails_before_the_pods_start()
     node = FakeNode(build_summary(3000))
     node.ctx.experiment = replace(EXPERIMENT, kubelet=build_settings("2%"))
 
-    assert 'press = { available = "40Mi", once = true }' in node.fail()
+    assert 'press = { available = "64Mi", once = true }' in node.fail()
     assert "pods" not in node.actions
 
 
