@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab.core.model import ResultsError, Stamp
+from lab.core.model import ResultsError, Stamp, sha256_text
 from lab.experiment import Experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
@@ -19,6 +19,7 @@ from lab.stages.common.contract import Options
 from tests.conftest import ROOT
 from tests.helpers.hog_output import build_hog_output
 from tests.results.test_identity import NEW, OLD, WEB, list_places, make_lab, measure, select_stored  # noqa: F401
+from tests.stages.common.test_policies import build
 
 # ruff: noqa: F811
 STEPS = by_name["steps"]
@@ -214,3 +215,22 @@ def test_eviction_pods_with_files_are_set_apart_unless_the_stage_waited(make_lab
     raw = {"1-pods-before.json": json.dumps({"items": [pod]})}
 
     assert list_eviction_changes(make_lab(WEB), revision, raw) == changes
+
+
+@pytest.mark.parametrize(("pod", "changes"), [("probe", ["helpers"]), ("web", [])])
+def test_an_attempt_whose_helper_pod_was_rejected_is_set_apart(make_lab, pod, changes):
+    assert list_eviction_changes(make_lab(WEB), 10, {"unstartable.txt": f"{pod}\n"}) == changes
+
+
+@pytest.mark.parametrize(("namespace", "changes"), [("batch", ["namespaces"]), ("shop", [])])
+def test_only_an_attempt_under_a_foreign_policy_is_set_apart(make_lab, tmp_path, namespace, changes):
+    limits = build("LimitRange", "defaults", "shop", {"limits": [{"type": "Container"}]})
+    pod = build("Pod", "web", namespace, {"containers": [{"name": "app", "image": "any"}]})
+    for obj in (limits, pod):
+        (tmp_path / f"manifests/{obj['kind']}.json").write_text(json.dumps(obj))
+    lab = make_lab("")
+    as_then = {"manifest/defaults": sha256_text(lab.experiment.render("defaults"))}
+    old = measure(lab, inputs=as_then, extra={SOURCES: lab.experiment.source_digest, REVISION: 10})
+
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
+    assert list_changes(old, lab.experiment) == ()

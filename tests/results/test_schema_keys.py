@@ -88,6 +88,7 @@ EDITS = {
     "stages.manifest": edit("dry-run", "stages.dry-run.manifest", "dry-runs.yaml"),
     "stages.duration_s": edit("watch", "stages.watch.duration_s", 5, REAL_IMAGES),
     "stages.sequential": edit("watch", "stages.watch.sequential", True, REAL_IMAGES),
+    "stages.default_quota": edit("quota", "stages.quota.default_quota", False),
     "steps.name": edit_step("apply", "name", "other"),
     "steps.apply": edit_step("apply", "apply", "plain"),
     "steps.delete": edit_step("delete", "delete", "plain"),

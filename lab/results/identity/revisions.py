@@ -19,7 +19,7 @@ from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.lines import parse_records
 from lab.observe.pods import has_readiness_probes
-from lab.results.identity import recorded
+from lab.results.identity import recorded, surroundings
 from lab.results.store import Attempt
 from lab.stages.cpu import loads
 from lab.stages.eviction.crossing import find_miss
@@ -145,6 +145,13 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
 def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether ``manifests/`` is unchanged, or the attempt is too old to tell."""
     return attempt.extra.get(SOURCES) in (None, experiment.source_digest)
+
+
+def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
+    """Only the files have the namespaces of the pods, so they must be those that were measured."""
+    if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
+        return False
+    return surroundings.has_foreign_policy(attempt, experiment)
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
@@ -349,6 +356,20 @@ CHANGES = (
         name="files",
         before="the eviction stages did not wait until the working set of a pod with files was steady",
         affects=_did_not_wait_for_files,
+    ),
+    RevisionChange(
+        revision=11,
+        name="namespaces",
+        before="a LimitRange or ResourceQuota applied to all pods, whatever their namespaces",
+        affects=_had_foreign_policy,
+        invalidates=True,
+    ),
+    RevisionChange(
+        revision=11,
+        name="helpers",
+        before="your policies also applied to the lab's own pods",
+        affects=surroundings.had_policy_on_helper,
+        invalidates=True,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -15,7 +15,7 @@ UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a policy is now left out, moved or refused. Only the files have the pods' written namespaces."""
+    """Report whether a policy is now left out, moved or refused."""
     stage = by_name[attempt.stage]
     return bool(policies.find_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
 

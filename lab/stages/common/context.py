@@ -105,7 +105,7 @@ class StageContext:
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
-    """The pods that were rejected, do not fit or crash. Another attempt would not change that."""
+    """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
     policy_substitutions: policies.Substitutions = field(default_factory=dict)

@@ -208,7 +208,7 @@ def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
     capacity_mib = room.capacity_mib if room else int(ctx.cluster.node.facts["memory_mib"])
     threshold = _find_threshold(ctx.experiment, capacity_mib)
     if reason := threshold.explain_unreachable():
-        raise NodeError(reason)
+        hog.give_up(ctx, reason)
     return threshold
 
 

@@ -15,7 +15,7 @@ from typing import Any
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.masking import Masker
-from lab.experiment.schema import Step, to_tuple
+from lab.experiment.schema import Step
 from lab.experiment.secrets import strip_step
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
@@ -24,7 +24,7 @@ from lab.stages.common.masked_output import build_masker, mask_output
 from lab.stages.common.real_images import strip_secrets
 from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
-from lab.workloads.steps import hog
+from lab.workloads.steps import hog, pod_use
 from lab.workloads.steps.actions import execute
 from lab.workloads.steps.answers import ActionResult
 from lab.workloads.steps.components import list_restarts
@@ -145,33 +145,25 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
         inside.wait_for_writes(ctx, step.deadline_s)
 
 
-def pods(experiment: Experiment) -> tuple[str, ...]:
-    """Return all pods if the experiment has steps."""
+def _list_stamped_pods(experiment: Experiment) -> tuple[str, ...]:
+    """Return all pods if the experiment has steps, even those that no step applies."""
     return experiment.pods if experiment.steps else ()
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods, the objects that steps apply, and the steps themselves."""
-    objects = [name for name in _list_applied(experiment) if experiment.cases[name].objects]
-    texts = experiment.render_stage("steps", *pods(experiment), *objects, "namespace")
+    objects = [name for name in pod_use.list_applied(experiment.step_tables) if experiment.cases[name].objects]
+    texts = experiment.render_stage("steps", *_list_stamped_pods(experiment), *objects, "namespace")
     if experiment.node.real_images:
         texts = strip_secrets(experiment, texts)
     steps = json.dumps(experiment.step_tables)
     return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
 
 
-def _list_applied(experiment: Experiment) -> list[str]:
-    """Return the cases that steps apply, each once and in order."""
-    names: list[str] = []
-    for step in experiment.steps:
-        names += to_tuple(step.apply)
-    return list(dict.fromkeys(names))
-
-
 def select_scripts(experiment: Experiment) -> tuple[str, ...]:
     """Return the node scripts that only some experiments need."""
     return (
-        *inside.select_scripts(experiment, pods(experiment)),
+        *inside.select_scripts(experiment, _list_stamped_pods(experiment)),
         *select_log_scripts(experiment),
         *hog.select_scripts(experiment),
     )
@@ -179,14 +171,14 @@ def select_scripts(experiment: Experiment) -> tuple[str, ...]:
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
     """Return which of the applied pods are static pods. The steps themselves decide the order."""
-    applied = _list_applied(experiment)
+    applied = pod_use.list_applied(experiment.step_tables)
     names = [name for name in experiment.pods if name in applied]
     return {f"cases/{name}.static": experiment.cases[name].static for name in names}
 
 
 def estimate(experiment: Experiment, options: Options) -> float:
     """Estimate the duration. How long a condition takes is unknown, so it counts as a sixth of its deadline."""
-    total = 3.0 * len(pods(experiment))
+    total = 3.0 * len(_list_stamped_pods(experiment))
     for step in experiment.steps:
         total += 7.0
         conditions = {step.after, step.wait, step.until} - {None, SETTLED}
@@ -202,7 +194,8 @@ STAGE = Stage(
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),
     extra_scripts=select_scripts,
-    pods=pods,
+    pods=pod_use.select_pods,
+    use=pod_use.USE,
     manifests=manifests,
     settings=list_settings,
     seconds=estimate,

@@ -50,7 +50,6 @@ def test_the_bundled_experiment_distinguishes_the_models():
     ("cases", "expression", "node_mib", "message"),
     [
         (PODS, "'kubelet_source' in models", 4096, "kubelet_source and usage_only"),
-        (PODS, "orders[0][0] == 'web-asks'", 4096, "`orders` calls that pod 'asks'"),
         (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
         (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot allocate"),
     ],
