@@ -308,6 +308,13 @@ def test_an_attempt_of_an_earlier_release_keeps_its_verdict(pattern, last, claim
 @pytest.mark.parametrize(("pattern", "names"), [((0,), []), ((0.15,), []), ((0, 0.08, 0.08, 0), ["steal"])])
 def test_only_an_earlier_attempt_with_uneven_steal_time_is_set_apart(pattern, names):
     raw = store_as_earlier_release(*pattern).raw
-    attempt = Mock(stage="cpu", extra={revisions.REVISION: 6}, raw=lambda: raw, environment=Mock(must_agree={}))
+    attempt = Mock(
+        files=(),
+        stamp=Mock(inputs={}),
+        stage="cpu",
+        extra={revisions.REVISION: 6},
+        raw=lambda: raw,
+        environment=Mock(must_agree={}),
+    )
 
     assert [change.name for change in revisions.list_missed_changes(attempt, EXPERIMENT)] == names

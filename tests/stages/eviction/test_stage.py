@@ -422,5 +422,5 @@ def test_mutant_with_a_pod_of_lower_priority_is_noticed(version, mutant):
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_an_order_without_the_low_priority_pod_falsifies_the_claim(version):
-    assert verdicts(PRIORITY, version, load(version, STAGE)) == {"priority-between": "FALSIFIED"}
+def test_an_order_without_the_low_priority_pod_cannot_judge_the_claim(version):
+    assert verdicts(PRIORITY, version, load(version, STAGE)) == {"priority-between": "UNKNOWN"}
