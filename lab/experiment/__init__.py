@@ -17,7 +17,7 @@ from msgspec import structs
 
 from lab.core import node_scripts
 from lab.core.bundled import BUNDLED
-from lab.core.model import JSON, UsageError
+from lab.core.model import JSON, UsageError, sha256_json
 from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
@@ -25,7 +25,7 @@ from lab.experiment.files import (
     Manifests,
     could_change_measurements,
     find_misnamed,
-    hash_folder,
+    hash_files,
     read_cases,
     read_folder,
 )
@@ -91,6 +91,8 @@ class Experiment:
     """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
     source_digest: str = ""
     """The hash of the files in ``manifests/``. Unlike their rendering, it does not depend on the lab's release."""
+    source_files: Mapping[str, str] = field(default_factory=dict)
+    """The checksum of each of those files."""
     renders_legacy: bool = False
     """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
     renders_retired_rows: bool = False
@@ -132,6 +134,7 @@ class Experiment:
         for name, case in experiment.cases.items():
             if texts := _list_template_mistakes(case):
                 mistakes[name] = [f"{path}: cases.{name}: {text}" for text in texts]
+        source_files = hash_files(path.parent)
         return replace(
             experiment,
             warnings=tuple(warnings),
@@ -140,7 +143,8 @@ class Experiment:
             kinds=manifests.kinds,
             replicated=frozenset(manifests.replicated),
             merges_namespaces=True,
-            source_digest=hash_folder(path.parent),
+            source_digest=sha256_json(source_files),
+            source_files=source_files,
         )
 
     @classmethod

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import JSON, UsageError, sha256_json
+from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.experiment.cases import list_containers
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
@@ -167,14 +167,14 @@ def could_change_measurements(path: Path) -> bool:
     return any(get_mapping(cases, name).keys() - {"label"} for name in cases)
 
 
-def hash_folder(folder: Path) -> str:
-    """Return a hash of the names and contents of the files in a directory tree."""
+def hash_files(folder: Path) -> dict[str, str]:
+    """Return the checksum of each file in a directory tree, by its relative path."""
     checksums = {}
     for path in sorted(folder.rglob("*")):
         if path.is_file() and not path.name.startswith("."):
             name = path.relative_to(folder).as_posix()
             checksums[name] = compute_checksum(path)
-    return sha256_json(checksums)
+    return checksums
 
 
 def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Problem]:

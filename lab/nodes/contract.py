@@ -147,6 +147,11 @@ class Provider(ABC):
         """Say how to get a node with so much memory, in a sentence without its period."""
         return f"Use a node with {memory_gib} GiB of memory"
 
+    @classmethod
+    def select_same_kind(cls, facts: Mapping[str, str]) -> dict[str, str]:
+        """Return the options that give another node with the facts of a stored attempt. One may be a placeholder."""
+        return {cls.needs: cls.placeholder} if cls.needs else {}
+
     @abstractmethod
     def checks(self) -> list[Check]:
         """Check this provider's prerequisites on a supported system, without any download, build or cost."""
