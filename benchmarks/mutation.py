@@ -35,13 +35,13 @@ AREAS = {
             "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["assess_*", "list_reusable", "find_current"],
             "lab.results.standing": ["assess"],
-            "lab.report.selection": ["select", "group_attempts", "_split_by_release"],
+            "lab.results.tables": ["form_groups", "_count_current", "_split_by_release"],
         },
         ["tests/results", "tests/core/test_model.py"],
     ),
     "choice": (
-        {f"lab.results.{name}": ["*"] for name in ("choice", "reference", "importing")},
-        ["tests/results/test_choice.py", "tests/results/test_identity.py"],
+        {f"lab.results.{name}": ["*"] for name in ("choice", "grid", "reference", "importing")},
+        ["tests/results/test_choice.py", "tests/results/test_grid.py", "tests/results/test_identity.py"],
     ),
     "answers": (
         {f"lab.answers.{name}": ["*"] for name in ("differences", "noise", "outcomes", "paths")},

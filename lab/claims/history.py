@@ -48,6 +48,11 @@ class ClaimFile:
         """The question that the experiment asks, or an empty string."""
         return code_blocks.find_heading(self.text)
 
+    @property
+    def stages(self) -> list[str]:
+        """The stage of each claim."""
+        return [claim.stage for claim in self.claims]
+
     def list_loose_claims(self) -> list[language.Claim]:
         """Return the claims that are not in a top-level ``yaml`` block. Releases up to 0.2.0 could miss them."""
         lines: set[int] = set()

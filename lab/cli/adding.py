@@ -9,16 +9,15 @@ from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
 from lab.experiment import HELPERS, Experiment
+from lab.report.omissions import describe_mixed, format_detail
 from lab.results.choice import (
-    choose,
-    explain_other_inputs,
     format_attempt,
-    format_detail,
     get_choice_key,
     get_facts,
     rank,
 )
 from lab.results.contrast import combine, contrast, list_doubts
+from lab.results.grid import build_grid
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.stored import identify, list_changes
 from lab.results.importing import Offer, count_offers, plan_import, store_offers
@@ -79,7 +78,7 @@ def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment:
     """Return why the summary would refuse the results afterwards, or which newer attempts have other inputs."""
     before = {get_choice_key(attempt): attempt for attempt in _choose_own(known, experiment)}
     after = _choose_own([*known, *new], experiment)
-    problems = explain_other_inputs(after, experiment)
+    problems = describe_mixed(build_grid([*known, *new], experiment))
     if not before and after and _would_hide_current_reference(known, after, experiment):
         names = name_inputs(list_changes(after[0], experiment))
         text = f"the summary would open with {format_attempt(after[0])}, which differs in {names}"
@@ -101,12 +100,12 @@ def _would_hide_current_reference(
     """The user's results come before the reference, even if none of them fits the files."""
     if not all(list_changes(attempt, experiment) for attempt in user_attempts):
         return False
-    return not all(list_changes(attempt, experiment) for attempt in choose(known, experiment).chosen)
+    return not all(list_changes(attempt, experiment) for attempt in build_grid(known, experiment).chosen)
 
 
 def _choose_own(attempts: Sequence[Attempt], experiment: Experiment) -> list[Attempt]:
     user_attempts = [attempt for attempt in attempts if not attempt.is_reference]
-    return list(choose(user_attempts, experiment).chosen)
+    return list(build_grid(user_attempts, experiment).chosen)
 
 
 def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> None:

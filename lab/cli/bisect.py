@@ -82,7 +82,7 @@ def bisect(
     cells = dict(zip(releases, plan.cells, strict=True))
     change = search(releases, lambda release: judge.decide(cells[release]))
     if not quick:
-        reader = Reader(lab.experiment, replace(flags, max_cost=max_cost), nodes, is_validated=True)
+        reader = Reader(lab.experiment, replace(flags, max_cost=max_cost), is_validated=True)
         update_summary(reader, lab.store)
     if change is not None:
         judge.warn_about_software(cells[change.before], cells[change.after])

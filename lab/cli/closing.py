@@ -31,6 +31,21 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
         console.show(f"The stage {text}")
 
 
+def show_kinds(analyses: Sequence[Analysis], *, with_held: bool) -> None:
+    """Print the answer of each kind of node, under its name."""
+    for position, analysis in enumerate(analyses):
+        if position:
+            console.show("")
+        console.show(f"{analysis.describe_run()}:")
+        show_answer(analysis, News(), with_held=with_held)
+        console.show(format_totals(analysis))
+
+
+def select_kinds(analyses: Sequence[Analysis]) -> list[Analysis]:
+    """Return the main analysis of each of the user's kinds of node."""
+    return [analysis for analysis in analyses if not (analysis.group.is_reference or analysis.group.is_superseded)]
+
+
 def format_totals(analysis: Analysis) -> str:
     """Return which of the article's findings were reproduced, and the counts of the verdicts."""
     reproduced = strip_markup(" ".join(reproduction.list_sentences(analysis)))

@@ -13,10 +13,11 @@ from lab.core import node_scripts
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
-from lab.report.analysis import Analysis, build_analyses
-from lab.report.selection import Selection, select
+from lab.report.analysis import Analysis, build_analyses, format_input
+from lab.report.omissions import describe_mixed
 from lab.results import migration
-from lab.results.choice import MixedInputsError
+from lab.results.edits import name_edits
+from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
@@ -26,10 +27,21 @@ from lab.stages.common.contract import Setup
 from lab.terminal import console
 
 if TYPE_CHECKING:
-    from lab.cli.provider_options import NodeFlags
+    from lab.cli.run_again import FinishedRun
     from lab.cli.run_options import Flags
 
 UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
+MAX_INPUTS = 3
+"""A warning about more edited inputs names only their files."""
+
+
+class Refusal(ResultsError):
+    """The refusal to mix. ``analyses`` are those of the user's other kinds of node."""
+
+    def __init__(self, message: str, analyses: Sequence[Analysis]) -> None:
+        super().__init__(message)
+        # They lack the mixed results, and so cannot tell what was never measured.
+        self.analyses = [replace(analysis, is_partial=True) for analysis in analyses if not analysis.group.is_reference]
 
 
 def open_results(path: Path | None, results: Path | None) -> tuple[Reader, Store]:
@@ -54,7 +66,7 @@ class Reader:
     """Judges and selects attempts, and prints each warning once.
 
     An experiment ``is_validated`` if a run has checked its files and printed their warnings.
-    ``flags`` and ``nodes`` are the user's arguments, for the commands that it advises. A command that only
+    ``flags`` and ``run`` are the user's, for the commands that it advises. A command that only
     reads has just a ``folder``.
     """
 
@@ -62,7 +74,7 @@ class Reader:
         self,
         experiment: Experiment,
         flags: Flags | None = None,
-        nodes: NodeFlags | None = None,
+        run: FinishedRun | None = None,
         *,
         folder: Path | None = None,
         is_validated: bool = False,
@@ -70,7 +82,7 @@ class Reader:
         self.experiment = experiment
         self._flags = flags
         self._folder = folder
-        self._nodes = nodes
+        self._run = run
         self._is_validated = is_validated
         self._warned: set[str] = set()
         self._errors: list[str] = []
@@ -123,36 +135,44 @@ class Reader:
             )
         return file, readings
 
-    def read_analyses(self, store: Store, *, migrate: bool = False) -> tuple[list[Analysis], Selection]:
+    def read_analyses(self, store: Store, *, migrate: bool = False) -> tuple[list[Analysis], ResultGrid[Reading]]:
         """Judge all stored attempts, and select those that reports show."""
         file, readings = self.read_attempts(store, migrate=migrate)
         return self.select(store, file, readings)
 
-    def select(self, store: Store, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Analysis], Selection]:
-        """Select the attempts of a store that reports show."""
-        try:
-            selection = select(readings, self.experiment)
-        except MixedInputsError as error:
-            # Its advice needs the code that plans a run.
-            from lab.cli.run_again import explain_refusal
-
-            raise ResultsError(explain_refusal(error, self._build_flags(store), self._nodes)) from error
+    def select(
+        self, store: Store, file: ClaimFile, readings: Sequence[Reading]
+    ) -> tuple[list[Analysis], ResultGrid[Reading]]:
+        """Return the analyses and the grid of a store's attempts, or raise Refusal."""
+        grid = build_grid(readings, self.experiment, file.stages)
         analyses = []
-        for analysis in build_analyses(selection.groups, file.claims, self.experiment, file.heading):
-            self._warn(text.replace("`", "") for text in analysis.list_changes())
+        for analysis in build_analyses(grid.groups, file.claims, self.experiment, file.heading):
+            self._warn([*self._describe_edits(analysis), *analysis.list_invalidations()])
             warnings = self._list_warnings(analysis, file)
             self._warn(warnings)
             analyses.append(replace(analysis, warnings=warnings))
-        return analyses, selection
+        if grid.mixed:
+            raise Refusal("\n".join([*describe_mixed(grid), *self.advise(grid, store)]), analyses)
+        return analyses, grid
 
-    def advise(self, analysis: Analysis, store: Store) -> list[str]:
-        """Return the lines that say how to measure the user's changed and failed stages, if there are any."""
-        unfinished = analysis.list_unfinished()
-        if not unfinished or analysis.group.is_reference:
+    def _describe_edits(self, analysis: Analysis) -> list[str]:
+        tables = [table for table in analysis.group.tables.values() if table.changes]
+        if not tables:
+            return []
+        inputs = list(dict.fromkeys(name for table in tables for name in table.changes))
+        files = name_edits(inputs, [attempt for table in tables for attempt in table.attempts], self.experiment)
+        names = ", ".join(map(format_input, inputs)).replace("`", "")
+        text = files if len(inputs) > MAX_INPUTS or names == files else f"{names} ({files})"
+        verb = "was" if len(tables) == 1 else "were"
+        return [f"changed since {', '.join(table.stage for table in tables)} {verb} measured: {text}"]
+
+    def advise(self, grid: ResultGrid[Reading], store: Store) -> list[str]:
+        """Return the lines that say how to end a refusal, or to measure what is missing."""
+        if not grid.mixed and not any(standing.needs_run for standing in grid.standings):
             return []
         from lab.cli.run_again import advise
 
-        lines = advise(unfinished, "To measure what changed or failed", self._build_flags(store), self._nodes)
+        lines = advise(grid, self._build_flags(store), self._run)
         if lines and (self._claims.errors or self._claims.state != "clean"):
             lines.insert(0, "A run needs a valid CLAIM.md that is committed, so commit yours first.")
         return lines
@@ -166,7 +186,7 @@ class Reader:
     def _list_warnings(self, analysis: Analysis, file: ClaimFile) -> list[str]:
         """Reports are committed, so these texts have no paths of this machine."""
         warnings = [UNJUDGED] if file.errors else []
-        unknown = [table for table in analysis.group.comparisons.values() if table.experiment_error]
+        unknown = [table for table in analysis.group.tables.values() if table.experiment_error]
         if not unknown:
             return warnings
         if not self._errors:

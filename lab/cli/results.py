@@ -17,7 +17,7 @@ from lab.terminal import console
 if TYPE_CHECKING:
     from lab.cli.reader import Reader
     from lab.report.analysis import Analysis
-    from lab.report.selection import Selection
+    from lab.results.grid import ResultGrid
     from lab.results.reading import Reading
     from lab.results.store import Store
 
@@ -45,7 +45,8 @@ def summary(
       lab summary experiments/swap --html report.html
       lab summary --check
     """
-    from lab.cli.reader import open_results
+    from lab.cli import closing
+    from lab.cli.reader import Refusal, open_results
     from lab.report.summary_files import read_notes, write_reports
 
     if check and (add or html or plots or junit):
@@ -55,17 +56,25 @@ def summary(
         from lab.cli.adding import add_results
 
         add_results(add, reader, store)
-    analyses, selection = reader.read_analyses(store, migrate=not check)
+    try:
+        analyses, grid = reader.read_analyses(store, migrate=not check)
+    except Refusal as refusal:
+        if not (check or as_json):
+            closing.show_kinds(closing.select_kinds(refusal.analyses), with_held=False)
+        raise
     if check:
-        return _check_summary(store, analyses, selection)
+        return _check_summary(store, analyses, grid)
+    if results and not results.exists():
+        raise UsageError(f"--results {results}: the folder does not exist; check its name")
     if not analyses:
+        mention_set_aside(grid)
         advice = mention_quick(store) or "run `lab run` first"
         raise UsageError(f"{store.root} has no valid results; {advice}")
     # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
         from lab.report import page
 
-        write_atomically(html, page.render(analyses, selection, read_notes(store)))
+        write_atomically(html, page.render(analyses, grid, read_notes(store)))
     if plots:
         from lab.report import pictures
 
@@ -75,53 +84,56 @@ def summary(
         from lab.report import ci
 
         write_atomically(junit, ci.render_junit(analyses))
-    write_reports(reader.experiment, store, analyses, selection)
+    write_reports(reader.experiment, store, analyses, grid)
     if as_json:
-        console.show_json(serialize_verdicts(selection.attempts))
-        mention_set_aside(selection)
+        console.show_json(serialize_verdicts(grid.attempts))
+        mention_set_aside(grid)
     else:
-        _show_conclusion(analyses, selection, reader, store)
+        _show_conclusion(analyses, grid, reader, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
 
 
-def _check_summary(store: Store, analyses: Sequence[Analysis], selection: Selection) -> int:
+def _check_summary(store: Store, analyses: Sequence[Analysis], grid: ResultGrid[Reading]) -> int:
     from lab.report import summary_check
     from lab.report.summary_files import read_notes
 
     path = store.root / "summary.md"
     text = read_text(path) if path.is_file() else ""
-    answer = summary_check.check(text, analyses, selection, read_notes(store))
+    answer = summary_check.check(text, analyses, grid, read_notes(store))
     console.show(f"{path} {answer.text}.")
     return EXIT_OK if answer.is_current else EXIT_FALSIFIED
 
 
-def mention_set_aside(selection: Selection) -> None:
+def mention_set_aside(grid: ResultGrid[Reading]) -> None:
     """Say which attempts are left out because of their inputs, if any are."""
-    for text in selection.describe_omissions():
+    from lab.report.omissions import describe_omissions
+
+    for text in describe_omissions(grid):
         console.note(text)
 
 
-def _show_conclusion(analyses: Sequence[Analysis], selection: Selection, reader: Reader, store: Store) -> None:
+def _show_conclusion(analyses: Sequence[Analysis], grid: ResultGrid[Reading], reader: Reader, store: Store) -> None:
     from lab.cli import closing
     from lab.report import article
-    from lab.report.news import News
+    from lab.report.omissions import describe_gaps, describe_omissions
 
     if not analyses:
         console.show("No results yet.")
         return
-    first, *others = analyses
-    console.show(f"{first.describe_run()}:")
-    closing.show_answer(first, News(), with_held=not article.is_bundled_text(reader.claims.text))
-    lines = [closing.format_totals(first)]
-    for other in others:
+    shown = closing.select_kinds(analyses) or analyses[:1]
+    closing.show_kinds(shown, with_held=not article.is_bundled_text(reader.claims.text))
+    lines = []
+    for other in analyses:
+        if any(other is analysis for analysis in shown):
+            continue
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
-    lines += selection.describe_omissions()
+    lines += describe_omissions(grid)
     lines.append(f"Summary: {store.root / 'summary.md'}")
     console.show("\n".join(lines))
-    for line in reader.advise(first, store):
+    for line in describe_gaps(grid) + reader.advise(grid, store):
         console.show_line(line)
 
 
@@ -168,11 +180,11 @@ def export(
     if target.suffix.lower() in (".xlsx", ".xls", ".ods", ".json", ".html", ".parquet"):
         console.warn(f"{target} gets CSV, whatever its name says: call it {target.with_suffix('.csv')}")
     reader, store = open_results(folder, results)
-    _, selection = reader.read_analyses(store)
-    frame = table.build_frame(selection, by_name)
+    _, grid = reader.read_analyses(store)
+    frame = table.build_frame(grid, by_name)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
-    mention_set_aside(selection)
+    mention_set_aside(grid)
 
 
 def judge(
@@ -197,7 +209,7 @@ def judge(
     if dry_run:
         console.show(f"{len(readings)} attempts are intact.")
     else:
-        analyses, selection = reader.select(store, file, readings)
-        write_reports(reader.experiment, store, analyses, selection)
-        _show_conclusion(analyses, selection, reader, store)
+        analyses, grid = reader.select(store, file, readings)
+        write_reports(reader.experiment, store, analyses, grid)
+        _show_conclusion(analyses, grid, reader, store)
     return EXIT_OK

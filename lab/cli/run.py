@@ -96,7 +96,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     validate_settings(requested, lab)
     standings = assess_plan(requested, lab) if flags.missing else []
     reused = list_reusable(standings)
-    missing = [standing for standing in standings if not standing.is_reusable]
+    missing = [standing for standing in standings if standing.needs_run]
     pending = drop_measured(requested, reused)
     require_releases(pending, lab)
     cost = estimate_cost(pending, lab)

@@ -5,78 +5,74 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Sequence
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 from pathlib import Path
-from typing import Any
 
 from lab.cli.installed import format_program
-from lab.cli.provider_options import NodeFlags, format_flag
+from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
-from lab.nodes import PROVIDERS, find_provider
-from lab.report.reruns import DEFAULTS, Rerun, has_upgrade_path, plan_reruns
-from lab.results.choice import MESSAGE_COLUMNS, MixedInputsError
+from lab.nodes import find_provider
+from lab.report.omissions import MESSAGE_COLUMNS
+from lab.report.reruns import Rerun, format_option, plan_missing
+from lab.results.choice import get_facts
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
 from lab.results.store import Attempt
-from lab.runner.validation import choose_distro
 
 _RENTS = "These results are from {nodes}, so the next command rents {nodes} again."
-_MOVE_THEM = "No single run replaces them. Move the older attempts to another results folder."
+_MOVE_THEM = "No run here replaces them all. Move the older attempts to another folder."
 
 
-def explain_refusal(error: MixedInputsError, flags: Flags, nodes: NodeFlags | None) -> str:
-    """Return the refusal to mix, with the commands that end it.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FinishedRun:
+    """The user's options for the nodes of a run, and the attempts that it has stored or reused."""
 
-    They name all cells of the mixed tables, and ``--missing`` then selects those that do not fit today's files.
-    """
-    lines = [str(error)]
-    tables = [table for table in error.tables if all(map(_can_repeat, table))]
-    if len(tables) < len(error.tables):
-        lines.append(_MOVE_THEM)
-    attempts = [attempt for table in tables for attempt in table]
-    # Of two commands, the first would end with the refusal again.
-    lines += advise(attempts, "To measure the outdated results again", flags, nodes, fills_gaps=True)
-    return "\n".join(lines)
+    nodes: NodeFlags
+    attempts: Sequence[Attempt]
+
+    def had_kind_of(self, rerun: Rerun) -> bool:
+        """Return whether its options give the kind of node that a command needs."""
+        return any(get_facts(attempt) == get_facts(rerun.example) for attempt in self.attempts)
+
+    def would_be_repeated_by(self, rerun: Rerun) -> bool:
+        """Return whether a command for another kind of node would only get the nodes of this run again."""
+        if not self.attempts or self.had_kind_of(rerun) or find_provider(rerun.provider).needs:
+            return False
+        is_same_distro = self.attempts[0].cell.distro == rerun.cells[0].distro
+        return is_same_distro and replace(rerun, example=self.attempts[0]).list_arguments() == rerun.list_arguments()
 
 
-def advise(
-    attempts: Sequence[Attempt], purpose: str, flags: Flags, nodes: NodeFlags | None, *, fills_gaps: bool = False
-) -> list[str]:
-    """Return sentences and commands that measure those of the attempts again that are not current.
-
-    ``flags`` and ``nodes`` are those of the user's command; ``nodes`` is None if it only reads results.
-    """
+def advise(grid: ResultGrid[Reading], flags: Flags, run: FinishedRun | None) -> list[str]:
+    """Return the sentences and commands that end a refusal, or else measure what is missing."""
+    reruns = [rerun for rerun in plan_missing(grid) if not (run and run.would_be_repeated_by(rerun))]
     lines = []
-    for rerun in plan_reruns(filter(_can_repeat, attempts), fills_gaps=fills_gaps):
-        lines += _describe_rerun(rerun, purpose, flags, nodes)
+    if sum(len(rerun.stages) for rerun in reruns) < len(grid.mixed):
+        lines.append(_MOVE_THEM)
+    for rerun in reruns:
+        provider = find_provider(rerun.provider)
+        if provider.is_rented:
+            lines.append(_RENTS.format(nodes=provider.title.lower()))
+        lines += [_state_purpose(grid), _fold_command(_complete_arguments(rerun, flags, run))]
     return lines
 
 
-def _can_repeat(attempt: Attempt) -> bool:
-    """Early releases had other providers, and each ``--path`` has steps of its own."""
-    return attempt.environment.must_agree.get("provider") in PROVIDERS and not has_upgrade_path(attempt)
+def _state_purpose(grid: ResultGrid[Reading]) -> str:
+    if not grid.mixed:
+        return "To measure what is missing, run:"
+    if any(candidate.changes for table in grid.mixed for candidate in table):
+        return "Measure the outdated results again with this command, or undo the edit:"
+    return "To give all versions the same inputs, run:"
 
 
-def _describe_rerun(rerun: Rerun, purpose: str, flags: Flags, nodes: NodeFlags | None) -> list[str]:
-    provider = find_provider(rerun.provider)
-    advice = f"{purpose}, run:"
-    if nodes is None or provider.name != ("local" if flags.is_remote else nodes.choose().name):
-        # Results do not record options such as --host and --size.
-        flags = Flags(folder=flags.folder, results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
-        given = {provider.needs: provider.placeholder} if provider.needs else {}
-        nodes = NodeFlags(provider=provider.name, given=given)
-        if not provider.is_local:
-            advice = f"{purpose}, run this with your options for the nodes:"
-    distro = rerun.cells[0].distro
-    sampling = DEFAULTS | dict(rerun.sampling)
-    selection: dict[str, Any] = {
-        "versions": [rerun.versions] if rerun.versions else None,
-        "gate_leg": rerun.gate_legs,
-        "distro": None if distro == choose_distro(provider) else distro,
-        "reps": None if sampling["--reps"] == DEFAULTS["--reps"] else sampling["--reps"],
-        "order": sampling["--order"],
-    }
-    again = replace(narrow(flags, rerun.stages), preset=None, gate=None, path=None, missing=True, **selection)
-    warnings = [_RENTS.format(nodes=provider.title.lower())] if provider.is_rented else []
-    return [*warnings, advice, _fold_command(list_arguments(again, nodes, provider.name))]
+def _complete_arguments(rerun: Rerun, flags: Flags, run: FinishedRun | None) -> list[str]:
+    """Add what a report must not have: the user's paths and addresses."""
+    kept = Flags(results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
+    options = None
+    if run and run.had_kind_of(rerun):
+        kept = replace(kept, dask=flags.dask, parallel=flags.parallel)
+        options = run.nodes.given
+    folder = [str(flags.folder)] if flags.folder else []
+    return ["run", *folder, *rerun.list_arguments("--missing", *_list_flags(kept), options=options)]
 
 
 def narrow(flags: Flags, stages: Sequence[str]) -> Flags:
@@ -91,27 +87,22 @@ def format_command(arguments: Sequence[str]) -> str:
 
 def list_arguments(flags: Flags, nodes: NodeFlags, provider: str) -> list[str]:
     """Return the arguments of a run. They name the provider, because a token in the environment changes the default."""
-    from_environment = os.environ.get("LAB_ARTIFACTS")
-    if from_environment and flags.artifacts == Path(from_environment):
-        flags = replace(flags, artifacts=None)
     arguments = ["run", str(flags.folder)] if flags.folder else ["run"]
-    for field in fields(Flags):
-        value = getattr(flags, field.name)
-        if field.name != "folder" and value != field.default:
-            arguments += _format_option(field.name, value)
+    arguments += _list_flags(flags)
     for name, value in {"provider": provider, **nodes.given}.items():
-        arguments += _format_option(name, value)
+        arguments += format_option(name, value)
     return arguments
 
 
-def _format_option(name: str, value: object) -> list[str]:
-    flag = "--json" if name == "as_json" else format_flag(name)
-    if isinstance(value, bool):
-        return [flag] if value else []
+def _list_flags(flags: Flags) -> list[str]:
+    from_environment = os.environ.get("LAB_ARTIFACTS")
+    if from_environment and flags.artifacts == Path(from_environment):
+        flags = replace(flags, artifacts=None)
     arguments = []
-    values = value if isinstance(value, list) else [value]
-    for item in values:
-        arguments += [flag, str(item)]
+    for field in fields(Flags):
+        value = getattr(flags, field.name)
+        if field.name != "folder" and value != field.default:
+            arguments += format_option(field.name, value)
     return arguments
 
 

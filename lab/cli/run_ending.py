@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from lab.cli import run_again
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
-from lab.core.formatting import group_pairs
 from lab.core.model import Cell, LabError, ParseError
 from lab.observe.starvation import Waits
+from lab.report.omissions import describe_stages
 from lab.results.reading import Reading
 from lab.results.store import Attempt
+from lab.results.tables import group_attempts
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, list_reusable
@@ -38,8 +39,8 @@ class RunEnding:
         """Return lines about what is stored and what is not."""
         stored = {(reading.cell, reading.stage) for reading in self.readings if reading.run_id == self.plan.run_id}
         in_order = [place for place in list_unmeasured([], self.plan) if place in stored]
-        lines = _describe_stages("Stored for", in_order) or ["Nothing was measured."]
-        return lines + _describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
+        lines = describe_stages("Stored for", in_order) or ["Nothing was measured."]
+        return lines + describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
 
     def describe_failures(self) -> list[str]:
         """Return the causes of the failed stages, for an ending without a table."""
@@ -48,12 +49,12 @@ class RunEnding:
 
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
-        complete = [reading for reading in self.readings if reading.is_complete]
-        unfinished = list_unmeasured(complete, self.plan)
+        standings = [
+            standing for group in group_attempts(self.readings, self.lab.experiment) for standing in group.standings
+        ]
+        unfinished = list_unmeasured(list_reusable(standings), self.plan)
         if not unfinished:
-            return []
-        if len(unfinished) == sum(reading.would_fail_again for reading in self.readings):
-            return [f"Next: {CORRECT}"]
+            return [] if all(reading.is_complete for reading in self.readings) else [f"Next: {CORRECT}"]
         names = {stage for _, stage in unfinished}
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
         flags = self.flags
@@ -65,7 +66,7 @@ class RunEnding:
             return [f"Next: {advice}", repetition]
         reusable = self._find_reusable()
         earlier = [place for place in unfinished if place in reusable]
-        lines = _describe_stages("Your earlier results still count for", earlier)
+        lines = describe_stages("Your earlier results still count for", earlier)
         if earlier == unfinished:
             return [*lines, f"To replace them anyway, run: {repetition.strip()}"]
         return [*lines, f"Next: {advice}", self._format_command(replace(flags, missing=True))]
@@ -91,12 +92,6 @@ def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell,
     stored = {(attempt.cell, attempt.stage) for attempt in attempts}
     planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
     return [place for place in planned if place not in stored]
-
-
-def _describe_stages(lead: str, places: Iterable[tuple[Cell, str]]) -> list[str]:
-    by_cell = group_pairs(places)
-    by_stages = group_pairs((", ".join(stages), cell.label) for cell, stages in by_cell.items())
-    return [f"{lead} {', '.join(labels)}: {stages}." for stages, labels in by_stages.items()]
 
 
 def _was_starved_beside_others(reading: Reading) -> bool:

@@ -10,7 +10,7 @@ import typer
 
 from lab.cli import closing, run_again
 from lab.cli.provider_options import NodeFlags
-from lab.cli.reader import Reader
+from lab.cli.reader import Reader, Refusal
 from lab.cli.results import serialize_verdicts
 from lab.cli.run_ending import CONTINUE, REPAIR, RunEnding, list_unmeasured
 from lab.cli.run_options import Flags
@@ -22,14 +22,16 @@ from lab.report import article
 from lab.report.analysis import Analysis, build_analyses
 from lab.report.ci import render_junit
 from lab.report.news import News
-from lab.report.selection import Selection, group_attempts
+from lab.report.omissions import describe_gaps, describe_omissions
 from lab.report.summary import list_notes
 from lab.report.summary_files import format_upgrades, write_reports
 from lab.report.terminal import build_stage_tables
+from lab.results.grid import ResultGrid
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.results.store import Attempt, Store
+from lab.results.tables import group_attempts, name_kind
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
@@ -106,19 +108,32 @@ class RunReport:
             self._show_run(alone, News(), ending, reused)
             self._show_lines(next_step or self._suggest_next_step())
             return
-        reader = Reader(self.lab.experiment, self.flags, self.nodes, is_validated=True)
+        run = run_again.FinishedRun(nodes=self.nodes, attempts=readings)
+        reader = Reader(self.lab.experiment, self.flags, run, is_validated=True)
         try:
-            analyses, selection = update_summary(reader, self.lab.store)
-        except (ResultsError, OSError):
-            self._show_run(alone, News(), ending, reused)
+            analyses, grid = update_summary(reader, self.lab.store)
+        except (ResultsError, OSError) as error:
+            unmixed = error.analyses if isinstance(error, Refusal) else []
+            self._show_other_kinds(unmixed, alone)
+            self._show_run(_select_containing(unmixed, readings) or alone, News(), ending, reused)
             self._show_lines(next_step)
             raise
-        with_earlier = _select_containing(analyses, readings)
-        self._show_run(with_earlier or alone, self._find_news(readings, selection), ending, reused)
-        self._describe_summary(analyses, selection, readings)
-        if analyses and not next_step and not self._is_silent():
-            next_step = reader.advise((with_earlier or analyses)[0], self.lab.store)
+        shown = _select_containing(analyses, readings) or alone
+        self._show_other_kinds(analyses, shown)
+        self._show_run(shown, self._find_news(readings, grid), ending, reused)
+        self._describe_summary(analyses, grid, readings)
+        if not next_step and not self._is_silent():
+            next_step = describe_gaps(grid) + reader.advise(grid, self.lab.store)
         self._show_lines(next_step or self._suggest_next_step())
+
+    def _show_other_kinds(self, analyses: Sequence[Analysis], of_run: Sequence[Analysis]) -> None:
+        """Print the user's other kinds of node, and then name that of this run, whose table follows."""
+        kinds = [analysis.group.facts for analysis in of_run]
+        others = [analysis for analysis in closing.select_kinds(analyses) if analysis.group.facts not in kinds]
+        if others and not self.flags.as_json:
+            console.show("")
+            closing.show_kinds(others, with_held=False)
+            console.show(f"\nThis run, on {name_kind(kinds[0])}:")
 
     def _analyze_alone(self, readings: Sequence[Reading]) -> list[Analysis]:
         """Return the analyses of this run without any earlier one."""
@@ -126,14 +141,14 @@ class RunReport:
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in self.lab.claims.claims if claim.stage in stages]
         analyses = build_analyses(group_attempts(readings, experiment), claims, experiment)
-        return [replace(analysis, is_one_run=True) for analysis in analyses]
+        return [replace(analysis, is_partial=True) for analysis in analyses]
 
-    def _find_news(self, readings: Sequence[Reading], selection: Selection) -> News:
+    def _find_news(self, readings: Sequence[Reading], grid: ResultGrid[Reading]) -> News:
         experiment = self.lab.experiment
         comparable = {}
         incomparable = {}
         for reading in readings:
-            previous = selection.find_previous(reading)
+            previous = grid.find_previous(reading)
             if previous is None or not reading.is_counted:
                 continue
             difference = compare(identify(previous, experiment), identify(reading, experiment))
@@ -177,9 +192,9 @@ class RunReport:
         typer.echo(format_upgrades(attempts, self.lab.experiment), nl=False)
 
     def _describe_summary(
-        self, analyses: Sequence[Analysis], selection: Selection, readings: Sequence[Reading]
+        self, analyses: Sequence[Analysis], grid: ResultGrid[Reading], readings: Sequence[Reading]
     ) -> None:
-        for text in selection.describe_omissions():
+        for text in describe_omissions(grid):
             self._say(text)
         superseded = [analysis for analysis in analyses if analysis.group.is_superseded]
         if superseded and self._is_brief():
@@ -248,11 +263,11 @@ def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Reading]
     return [] if paths else selected
 
 
-def update_summary(reader: Reader, store: Store) -> tuple[list[Analysis], Selection]:
+def update_summary(reader: Reader, store: Store) -> tuple[list[Analysis], ResultGrid[Reading]]:
     """Read all stored results, print the warnings about them and write the reports."""
-    analyses, selection = reader.read_analyses(store, migrate=True)
-    write_reports(reader.experiment, store, analyses, selection)
-    return analyses, selection
+    analyses, grid = reader.read_analyses(store, migrate=True)
+    write_reports(reader.experiment, store, analyses, grid)
+    return analyses, grid
 
 
 def write_junit(analyses: Sequence[Analysis], plan: Plan, file: Path | None) -> None:
@@ -285,9 +300,7 @@ def _show_stage(analysis: Analysis, stage: str) -> None:
 
 def _list_notes(analysis: Analysis, stage: str) -> list[str]:
     """List the notes of a stage, without its problem, which follows the table."""
-    comparison = analysis.group.comparisons[stage]
-    attempts = tuple(replace(attempt, problem="") for attempt in comparison.attempts)
-    return list_notes(analysis, replace(comparison, attempts=attempts))
+    return list_notes(analysis, analysis.group.tables[stage], with_problems=False)
 
 
 def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], *, with_notes: bool) -> None:

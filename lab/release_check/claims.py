@@ -11,7 +11,6 @@ from lab.claims.language import Claim
 from lab.core.model import Verdict
 from lab.core.version import RELEASE, Version
 from lab.release_check.jobs import Job
-from lab.results.choice import choose
 from lab.results.contrast import Contrast, contrast, list_doubts
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
@@ -52,7 +51,7 @@ class ComparedClaim:
 
 def compare_claims(job: Job) -> Iterator[ComparedClaim]:
     """Yield the claims that apply to the version of a job. Only the user's own attempts count for that version."""
-    chosen = choose(job.lab.store.attempts(), job.lab.experiment).chosen
+    chosen = job.lab.build_grid().chosen
     readings = job.read_stages()
     for stage in job.plan.stages:
         attempts = [attempt for attempt in chosen if attempt.stage == stage.name]

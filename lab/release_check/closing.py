@@ -18,7 +18,6 @@ from lab.report.changes import shared_cores
 from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, lay_out, summarize
 from lab.report.diff_text import name_values
-from lab.results.choice import choose, explain_other_inputs
 from lab.terminal import console
 from lab.terminal.outline import show_lines
 
@@ -93,13 +92,12 @@ def _show_slowed(findings: Findings) -> None:
     if not findings.slowed:
         return
     console.show(shared_cores.describe([quantity for _, quantity in findings.slowed]))
-    stages = []
+    attempts = []
     for pair, quantity in findings.slowed:
-        versions = f"{pair.before.version},{pair.now.version}"
-        arguments = (str(pair.now.folder), "--provider", "local", "--versions", versions)
-        stages.append((arguments, quantity.key[0]))
-    for selection, names in group_pairs(stages).items():
-        console.show_line(f"  {shared_cores.format_command(selection, names)}")
+        attempts += [(pair.now.folder, job.read_stages()[quantity.key[0]]) for job in (pair.before, pair.now)]
+    for folder, slowed in group_pairs(attempts).items():
+        for command in shared_cores.format_commands(slowed, [str(folder)]):
+            console.show_line(f"  {command}")
 
 
 def _list_unlisted(findings: Findings) -> list[str]:
@@ -147,11 +145,7 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
     """The command ignores the versions that it was not asked about, so those can still have other inputs."""
     lines = []
     for job in {job.folder: job for job in jobs if job.purpose is not Purpose.REPETITION}.values():
-        experiment = job.lab.experiment
-        user_attempts = [
-            attempt for attempt in choose(job.lab.store.attempts(), experiment).chosen if not attempt.is_reference
-        ]
-        if explain_other_inputs(user_attempts, experiment):
+        if job.lab.build_grid().mixed:
             lines.append(f"{name_experiment(job.folder)}: `lab summary {shlex.quote(str(job.folder))}` has the command")
     return lines
 

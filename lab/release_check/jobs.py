@@ -10,16 +10,15 @@ from pathlib import Path
 from lab.claims import language
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
 from lab.results.cached import CachedStores
-from lab.results.choice import choose
 from lab.results.contrast import list_other_causes
-from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading
+from lab.results.standing import State
 from lab.runner import cores
 from lab.runner.cells import make_cells
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import count_parallel_nodes, drop_measured, find_current
+from lab.runner.schedule import assess_plan, count_parallel_nodes, drop_measured, find_current
 from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
 from lab.stages import by_name
 
@@ -77,15 +76,8 @@ class Job:
     def read_stages(self) -> dict[str, Reading]:
         """Return the finished attempt of each stage, or else the user's current one that is incomplete."""
         readings = {reading.stage: reading for reading in self.list_finished()}
-        missing = {stage.name for stage in self.plan.stages} - readings.keys()
-        incomplete = []
-        for attempt in choose(self.lab.store.attempts(), self.lab.experiment).chosen:
-            is_wanted = attempt.stage in missing and attempt.cell == self.cell and not attempt.is_reference
-            if is_wanted and not list_changes(attempt, self.lab.experiment):
-                missing.remove(attempt.stage)
-                incomplete.append(self.lab.read(attempt))
-        # A complete attempt that is not finished is from another kind of node, or another release of the lab.
-        incomplete = [reading for reading in incomplete if not reading.is_complete]
+        failed = [standing for standing in assess_plan(self.plan, self.lab) if standing.state is State.FAILED]
+        incomplete = [standing.attempt for standing in failed if standing.attempt and standing.stage not in readings]
         return readings | {reading.stage: reading for reading in self._select(incomplete)}
 
     def _select(self, readings: Sequence[Reading]) -> list[Reading]:

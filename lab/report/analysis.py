@@ -19,13 +19,13 @@ from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
 from lab.report import article
-from lab.report.reruns import advise_rerun
-from lab.report.selection import Group, StageTable
+from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
 from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import SUBSTITUTED_KEYS, Reading
+from lab.results.tables import Group, StageTable, name_kind
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -80,8 +80,8 @@ class Analysis:
     heading: str = ""
     warnings: Sequence[str] = ()
     """What errors in the experiment's files leave undecided."""
-    is_one_run: bool = False
-    """Whether it leaves out earlier results, and so cannot tell what was never measured."""
+    is_partial: bool = False
+    """Whether it leaves out stored results, and so cannot tell what was never measured."""
     focus: Sequence[Cell] = ()
     """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
     _effects: dict[tuple[Claim, Cell, int], tuple[str, bool | None]] = field(
@@ -92,7 +92,12 @@ class Analysis:
     @property
     def measured_stages(self) -> list[str]:
         """The names of the stages that have results, in execution order."""
-        return [name for name in self.stages if name in self.group.comparisons]
+        return [name for name in self.stages if name in self.group.tables]
+
+    @property
+    def groups_of_owner(self) -> list[Group]:
+        """This group, and the others that are also the user's, or also the reference."""
+        return [group for group in (self.group, *self.others) if group.is_reference == self.group.is_reference]
 
     @property
     def plain_cells(self) -> list[Cell]:
@@ -133,12 +138,12 @@ class Analysis:
         tables: list[StageTable] = []
         for group in neighbours:
             if group.is_reference:
-                tables += group.comparisons.values()
+                tables += group.tables.values()
             else:
                 measured.update(group.cells)
         attempts: list[Reading] = []
         for table in tables:
-            user_table = self.group.comparisons.get(table.stage)
+            user_table = self.group.tables.get(table.stage)
             if user_table and user_table.key == table.key:
                 attempts += table.attempts
         return [attempt for attempt in attempts if attempt.cell not in measured]
@@ -172,7 +177,7 @@ class Analysis:
     @cached_property
     def headlines(self) -> Mapping[str, list[str]]:
         """The headlines that the results support, by stage. Beside current results, only those count."""
-        current = [stage for stage, table in self.group.comparisons.items() if not table.changes]
+        current = [stage for stage, table in self.group.tables.items() if not table.changes]
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
             if current and claim.stage not in current:
@@ -213,7 +218,7 @@ class Analysis:
         """Return where any current results of the same owner do not support a claim's headline."""
         attempts = list(self.group.attempts)
         for group in self.others:
-            for table in group.comparisons.values():
+            for table in group.tables.values():
                 if not table.changes and group.is_reference == self.group.is_reference:
                     attempts.extend(table.attempts)
         cells = []
@@ -228,17 +233,20 @@ class Analysis:
                     cells.append(attempt.cell)
         return cells
 
-    def list_changes(self) -> list[str]:
+    def describe_edits(self) -> list[str]:
         """Describe the inputs that were edited since their stage was measured, or that it did not honour."""
         lines = []
-        for stage, comparison in self.group.comparisons.items():
+        for stage, comparison in self.group.tables.items():
             if comparison.changes:
-                inputs = ", ".join(_format_input(name) for name in comparison.changes)
+                inputs = ", ".join(format_input(name) for name in comparison.changes)
                 lines.append(f"changed since {stage} was measured: {inputs}")
-            for change in comparison.missed_changes:
-                if change.invalidates:
-                    lines.append(f"an earlier release did not measure your pods as written: {change.before}")
-        return lines
+        return lines + self.list_invalidations()
+
+    def list_invalidations(self) -> list[str]:
+        """Describe how an earlier release has measured something other than the user's pods."""
+        changes = [change for table in self.group.tables.values() for change in table.missed_changes]
+        texts = dict.fromkeys(change.before for change in changes if change.invalidates)
+        return [f"an earlier release did not measure your pods as written: {text}" for text in texts]
 
     def list_substituted_keys(self) -> list[str]:
         """Describe the keys of cases.toml that a stage did not honour."""
@@ -264,32 +272,19 @@ class Analysis:
         else:
             sentences = [f"The lab set up other nodes for {labels}, so these results have separate tables."]
         changes: list[RevisionChange] = []
-        for table in self.group.comparisons.values():
+        for table in self.group.tables.values():
             changes.extend(table.missed_changes)
         if changes:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
         sentences += self.group.describe_other_setup()
-        sentences.append(f"To join them, {advise_rerun(self.group.attempts)}")
+        sentences.append(f"To join them, {advise_reruns(plan_reruns(self.group.attempts))}")
         return " ".join(sentences)
-
-    def list_unfinished(self) -> list[Reading]:
-        """Return the attempts of this owner and environment whose table has a changed or failed one."""
-        groups = [group for group in (self.group, *self.others) if group.origin == self.group.origin]
-        tables = [table for group in groups for table in group.comparisons.values() if table.is_unfinished]
-        return [attempt for table in tables for attempt in table.attempts]
-
-    def suggest_missing(self) -> str:
-        """Return a sentence with the command that measures the changed and failed stages; empty if there are none."""
-        unfinished = self.list_unfinished()
-        if not unfinished or self.group.is_superseded:
-            return ""
-        return f"To measure what is missing, {advise_rerun(unfinished, '--missing')}"
 
     def suggest_measuring_alone(self, cells: Sequence[Cell], stage: str) -> str:
         """Return a sentence with the command that measures a stage on one node at a time."""
-        attempts = [attempt for attempt in self.group.comparisons[stage].attempts if attempt.cell in cells]
-        return f"To measure one node at a time, {advise_rerun(attempts, '--parallel', '1')}"
+        attempts = [attempt for attempt in self.group.tables[stage].attempts if attempt.cell in cells]
+        return f"To measure one node at a time, {advise_reruns(plan_reruns(attempts), '--parallel', '1')}"
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""
@@ -322,7 +317,7 @@ class Analysis:
 
     def evaluate_effect(self, claim: Claim, cells: Sequence[Cell]) -> EffectRow | None:
         """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
-        if claim.effect is None or claim.stage not in self.group.comparisons:
+        if claim.effect is None or claim.stage not in self.group.tables:
             return None
         views = {name: attempt.view for name, attempt in self.index_attempts(claim.stage).items()}
         if not any(cell.name in views for cell in cells):
@@ -370,8 +365,9 @@ class Analysis:
         falsified = verdicts[Verdict.FALSIFIED] or "none"
         unknown = verdicts[Verdict.UNKNOWN] or "none"
         parts += [f"{falsified} falsified", f"{unknown} unknown"]
-        unmeasured = sum(claim.stage not in self.group.comparisons for claim in self.claims)
-        if unmeasured and not (self.group.is_superseded or self.supplements_own_results):
+        stored = {stage for group in self.groups_of_owner for stage in group.tables}
+        unmeasured = sum(claim.stage not in stored for claim in self.claims)
+        if unmeasured and not (self.is_partial or self.group.is_superseded or self.supplements_own_results):
             parts.append(f"{unmeasured} more not measured")
         return f"{count(total, 'claim')}: {', '.join(parts)}"
 
@@ -400,25 +396,13 @@ class Analysis:
         first = _format_day(min(days))
         last = _format_day(max(days))
         when = f"on {first}" if first == last else f"from {first} to {last}"
-        provider = self.group.facts.get("provider", "unknown")
         subject = "Reference results that come with the lab, measured" if self.group.is_reference else "Measured"
-        return f"{subject} {when} on {provider} nodes ({_describe_node(self.group.facts)})"
+        return f"{subject} {when} on {name_kind(self.group.facts)}"
 
 
 def _format_day(iso_date: str) -> str:
     day = date.fromisoformat(iso_date)
     return f"{day.day} {day:%B %Y}"
-
-
-def _describe_node(facts: Mapping[str, str]) -> str:
-    parts = []
-    if engine := facts.get("engine"):
-        parts.append(engine)
-    if cpus := facts.get("vcpus"):
-        parts.append("1 CPU" if cpus == "1" else f"{cpus} CPUs")
-    if memory := facts.get("memory_class"):
-        parts.append(memory)
-    return ", ".join(parts)
 
 
 def _join_distinct(names: Iterable[str]) -> str:
@@ -453,7 +437,8 @@ def build_analyses(
     return analyses
 
 
-def _format_input(name: str) -> str:
+def format_input(name: str) -> str:
+    """Name an input of a stamp in Markdown."""
     if name.startswith(node_scripts.PREFIX):
         return f"`{name_inputs([name])}`"
     key = name.removeprefix("manifest/").replace("/", ".", 1)

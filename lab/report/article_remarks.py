@@ -76,7 +76,7 @@ def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
     """Say that the article missed the prediction of its CPU claim too, or return an empty string."""
     if not article.has_effect_if_missed(claim):
         return ""
-    if not article_values.has_same_pods(analysis.group.comparisons[claim.stage]):
+    if not article_values.has_same_pods(analysis.group.tables[claim.stage]):
         return ""
     published, _ = article_values.load()
     ratios = []

@@ -10,8 +10,8 @@ from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError, sha256_json
 from lab.experiment import HELPERS
 from lab.report.published import Point, Points, Published, read_published
-from lab.report.selection import StageTable
 from lab.results.identity.compare import Identity
+from lab.results.tables import StageTable
 
 PATH = BUNDLED / "results" / "published.toml"
 NOTHING = Published(name="", cells={}, inputs={}, pod_digests={})

@@ -24,7 +24,7 @@ def update_charts(folder: Path, analysis: Analysis) -> None:
 
 
 def _format_marker(analysis: Analysis, stage: str) -> bytes:
-    comparison = analysis.group.comparisons[stage]
+    comparison = analysis.group.tables[stage]
     attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
     digest = sha256_json([attempts, list(analysis.labels.items())])
     return f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()

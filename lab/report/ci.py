@@ -11,8 +11,8 @@ from xml.etree import ElementTree
 from lab.claims.language import applies
 from lab.core.model import Cell, Verdict
 from lab.report.analysis import Analysis
-from lab.report.selection import format_facts
 from lab.results.reading import Reading
+from lab.results.tables import format_facts
 
 COMPLETED = "stage completed"
 REFERENCE_NOTE = "This is a reference result that comes with the lab. You did not measure it."
@@ -40,7 +40,7 @@ def render_junit(analyses: Sequence[Analysis], lost: Sequence[tuple[Cell, str]] 
     if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store. What would fail
     in the reference is skipped.
 
-    The suites of the user's newest environment are named after their cells alone. Those of other environments get a
+    The suites of the summary's first environment are named after their cells alone. Those of other environments get a
     suffix.
     """
     suites: dict[str, _Suite] = {}
@@ -67,10 +67,10 @@ def _add_analysis(suites: dict[str, _Suite], analysis: Analysis, suffix: str) ->
         for claim in analysis.claims:
             message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
             cases.setdefault((claim.stage, claim.id), _Result("skipped", message))
-    for stage, comparison in analysis.group.comparisons.items():
+    for stage, comparison in analysis.group.tables.items():
         for attempt in comparison.attempts:
             cases = _build_cases(attempt, analysis)
-            if comparison.changes:
+            if comparison.changes and (attempt.judgements or not comparison.is_removed):
                 message = f"changed since it was measured: {', '.join(comparison.changes)}"
                 cases[stage, "inputs are current"] = _Result("error", message)
             if attempt.is_reference:

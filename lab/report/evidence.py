@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from lab.core.formatting import group_pairs
 from lab.kubernetes.node_facts import parse_feature_gates
 from lab.observe.kubelet_log import RANKING
-from lab.report.selection import StageTable
 from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
+from lab.results.tables import StageTable
 from lab.rules.qos import CLASS_GATES
 from lab.stages.common.tables import UNKNOWN, Entry, Table
 from lab.stages.eviction.observation import Evictions

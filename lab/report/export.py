@@ -9,24 +9,26 @@ import pandas as pd
 
 from lab.core.texts import printable
 from lab.report.frames import list_values
-from lab.report.selection import Selection, format_facts
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
+from lab.results.tables import format_facts
 from lab.stages.common.contract import Stage
 
 COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 
 
-def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFrame:
+def build_frame(grid: ResultGrid[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
     """Return the values of all selected attempts. Missing values are empty, never zero.
 
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
     If any value came with the lab, the last column is ``reference``.
     """
     columns: dict[str, list[object]] = {name: [] for name in COLUMNS}
-    has_several_tables = _has_several_tables(selection)
-    has_reference = any(group.is_reference for group in selection.groups)
-    for group in selection.groups:
-        for table in group.comparisons.values():
+    has_several_tables = _has_several_tables(grid)
+    has_reference = any(group.is_reference for group in grid.groups)
+    for group in grid.groups:
+        for table in group.tables.values():
             values = list_values(table.attempts, stages)
             for name in COLUMNS:
                 columns[name].extend(_escape(value) for value in values[name])
@@ -41,12 +43,12 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
     return pd.DataFrame(columns, dtype=object)
 
 
-def _has_several_tables(selection: Selection) -> bool:
+def _has_several_tables(grid: ResultGrid[Reading]) -> bool:
     """Return whether the results differ in their environment, or those of one stage in the lab's release."""
-    environments = {format_facts(group.facts) for group in selection.groups}
+    environments = {format_facts(group.facts) for group in grid.groups}
     tables: set[tuple[str, object]] = set()
-    for group in selection.groups:
-        tables.update((stage, table.key) for stage, table in group.comparisons.items())
+    for group in grid.groups:
+        tables.update((stage, table.key) for stage, table in group.tables.items())
     stages = {stage for stage, _ in tables}
     return len(environments) > 1 or len(tables) > len(stages)
 

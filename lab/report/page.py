@@ -17,8 +17,10 @@ from lab.report import article, article_remarks, findings, grids, pictures, pivo
 from lab.report.analysis import Analysis, format_value
 from lab.report.evidence import quote_rankings
 from lab.report.frames import list_values
-from lab.report.selection import Selection, StageTable
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
 from lab.results.store import Attempt
+from lab.results.tables import StageTable
 
 MAX_LINE_CHARS = 1500
 PLAIN_SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "", "❓": "?"})
@@ -65,13 +67,13 @@ class RawLines:
         return anchor
 
 
-def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") -> str:
+def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes: str = "") -> str:
     """Render the HTML report. ``notes`` is the content of ``notes.md``."""
     raw = RawLines()
     template = _load_templates().get_template("page.html.j2")
     body = template.render(
         analyses=analyses,
-        left_out=summary.list_excluded(selection),
+        left_out=summary.list_excluded(result_grid),
         advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
         notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
         article=article,
@@ -87,7 +89,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
         reproduction=reproduction,
         runs=runs,
         versions=versions,
-        selection=selection,
+        result_grid=result_grid,
         raw=raw,
     )
     if not analyses:

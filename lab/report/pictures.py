@@ -22,8 +22,8 @@ from lab.core.texts import printable
 from lab.report.analysis import Analysis
 from lab.report.grids import Column, Grid
 from lab.report.pivot import build_grids
-from lab.report.selection import StageTable
 from lab.report.versions import explain_gates, name_exactly
+from lab.results.tables import StageTable
 from lab.stages.common.tables import Entry, Tone
 
 SERIES = ("#0b5fa5", "#a8440a", "#0a6b50", "#7b3b78", "#6d5a00", "#333333", "#666666", "#8a8a8a")
@@ -186,7 +186,7 @@ def render_files(analysis: Analysis) -> dict[str, bytes]:
     """Render every chart as PNG and SVG, by file name."""
     images = {}
     overview = ["effects"] if analysis.effects(analysis.group.cells) else []
-    for name in [*overview, *analysis.group.comparisons]:
+    for name in [*overview, *analysis.group.tables]:
         for extension in ("png", "svg"):
             images[f"{name}.{extension}"] = render_file(analysis, name, extension)
     return images
@@ -194,7 +194,7 @@ def render_files(analysis: Analysis) -> dict[str, bytes]:
 
 def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
     """Render the picture of a stage, or that of the ``effects``."""
-    comparison = analysis.group.comparisons.get(name)
+    comparison = analysis.group.tables.get(name)
     title = analysis.stages[name].title if comparison else "What happens on each version"
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}

@@ -34,7 +34,7 @@ def build_all_grids(analysis: Analysis) -> dict[str, dict[Section, list[Grid]]]:
 def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     """Return the grids of a stage, for every section."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
-    comparison = analysis.group.comparisons[stage]
+    comparison = analysis.group.tables[stage]
     has_same_pods = article_values.has_same_pods(comparison)
     for attempt in comparison.attempts:
         if attempt.observation is None:

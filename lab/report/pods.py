@@ -26,7 +26,7 @@ def build_pod_grids(analysis: Analysis) -> dict[str, Grid]:
     shown = {name for name in OWN_PODS if name not in analysis.labels}
     for stage in analysis.measured_stages:
         by_cell = {}
-        for attempt in analysis.group.comparisons[stage].attempts:
+        for attempt in analysis.group.tables[stage].attempts:
             listed = _read_pods(attempt.raw())
             pods = {name: pod for name, pod in listed.items() if name not in shown}
             if pods:

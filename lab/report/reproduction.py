@@ -66,7 +66,10 @@ def list_sentences(analysis: Analysis) -> list[str]:
         sentences.append(f"Unknown: {_name(unknown)}.")
     if edited := _select(results, None):
         sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
-    return sentences if analysis.is_one_run else sentences + _list_unmeasured(results)
+    cells = [cell for group in analysis.groups_of_owner for cell in group.cells]
+    if not analysis.is_partial and not any(map(article.has_bug, cells)):
+        sentences.append("No version with the bug was measured.")
+    return sentences
 
 
 def _list_results(analysis: Analysis) -> list[Result]:
@@ -77,7 +80,7 @@ def _list_results(analysis: Analysis) -> list[Result]:
     for finding in article.FINDINGS:
         for cell in cells:
             if attempt := attempts.get((finding.stage, cell)):
-                has_same_pods = article_values.has_same_pods(analysis.group.comparisons[finding.stage])
+                has_same_pods = article_values.has_same_pods(analysis.group.tables[finding.stage])
                 verdict = _judge(finding, attempt) if has_same_pods else None
                 results.append(Result(stage=finding.stage, cell=cell, verdict=verdict))
     return results
@@ -148,20 +151,6 @@ def _name(cells_by_stage: CellsByStage) -> str:
 
 def _name_versions(cells: Sequence[Cell]) -> str:
     return join_with_and([name_in_sentence(cell) for cell in cells])
-
-
-def _list_unmeasured(results: Sequence[Result]) -> list[str]:
-    stages = [finding.stage for finding in article.FINDINGS]
-    measured = {result.stage for result in results}
-    with_bug = {result.stage for result in results if article.has_bug(result.cell)}
-    sentences = []
-    if not with_bug:
-        sentences.append("No version with the bug was measured.")
-    elif only_fixed := [stage for stage in stages if stage in measured - with_bug]:
-        sentences.append(f"Not measured on a version with the bug: `--stage {','.join(only_fixed)}`.")
-    if missing := [stage for stage in stages if stage not in measured]:
-        sentences.append(f"Not measured: `--stage {','.join(missing)}`.")
-    return sentences
 
 
 def _list_misses(analysis: Analysis) -> list[str]:

@@ -1,17 +1,19 @@
-"""Derive from stored attempts the `lab run` commands that measure them again."""
+"""Build the `lab run` commands that measure entries of the grid, for the reports and the terminal."""
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
-from lab.experiment.upgrade_path import recover_path
-from lab.results.choice import get_facts, get_sort_key, rank
+from lab.nodes import PROVIDERS, find_provider
+from lab.results.choice import Stored, get_facts, get_sort_key, rank
+from lab.results.grid import ResultGrid
 from lab.results.identity.compare import FLAG_BY_INPUT
-from lab.results.identity.recorded import read_steps
+from lab.results.identity.stored import has_upgrade_path
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.contract import Options
@@ -21,103 +23,142 @@ DEFAULTS = {"--reps": Options().reps, "--order": Options().order}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rerun:
-    """What one command measures. ``sampling`` has the values of ``--reps`` and ``--order`` that its stages use."""
+    """What one command measures, on the kind of node of an ``example``.
 
-    provider: str
+    ``sampling`` has the values of ``--reps`` and ``--order`` that its stages use.
+    """
+
+    example: Attempt
     cells: Sequence[Cell]
     stages: Sequence[str]
     sampling: Mapping[str, Any]
 
     @property
-    def versions(self) -> str:
-        """The value of ``--versions``. It is empty if all cells have feature gates."""
-        return ",".join(cell.version for cell in self.cells if not cell.changes)
+    def provider(self) -> str:
+        """The name of the provider."""
+        return self.example.environment.must_agree.get("provider", "")
 
-    @property
-    def gate_legs(self) -> list[str]:
-        """The values of ``--gate-leg``."""
-        return [cell.leg for cell in self.cells if cell.changes]
-
-    def format_command(self, *flags: str) -> str:
-        """Return the command for a report, which must not have the paths or addresses of this machine."""
-        words = ["lab", "run"]
-        if self.cells[0].distro != "upstream":
-            words += ["--distro", self.cells[0].distro]
-        if self.versions:
-            words += ["--versions", self.versions]
-        for leg in self.gate_legs:
-            words += ["--gate-leg", leg]
-        words += ["--stages", ",".join(self.stages)]
+    def list_arguments(self, *flags: str, options: Mapping[str, Any] | None = None) -> list[str]:
+        """Return the arguments after ``lab run``. ``options`` replace the provider's, such as its placeholders."""
+        provider = find_provider(self.provider)
+        words = []
+        if versions := [cell.version for cell in self.cells if not cell.changes]:
+            words += ["--versions", ",".join(versions)]
+        for cell in self.cells:
+            if cell.changes:
+                words += ["--gate-leg", cell.leg]
+        words += ["--stages", ",".join(self.stages), *flags]
         for flag, value in self.sampling.items():
             if value != DEFAULTS[flag]:
                 words += [flag, str(value)]
-        if self.provider:
-            words += ["--provider", self.provider]
-        return " ".join([*words, *flags])
+        if provider.is_local and self.cells[0].distro != "upstream":
+            words += ["--distro", self.cells[0].distro]
+        words += ["--provider", self.provider]
+        if options is None:
+            options = provider.select_same_kind(
+                {**self.example.environment.shown, **self.example.environment.must_agree}
+            )
+        for name, value in options.items():
+            words += format_option(name, value)
+        return words
+
+    def format_command(self, *flags: str, location: Sequence[str] = ()) -> str:
+        """Return the command. ``location`` selects the experiment, which a report must not do."""
+        return shlex.join(["lab", "run", *location, *self.list_arguments(*flags)])
 
 
-def has_upgrade_path(attempt: Attempt) -> bool:
-    """Return whether ``--path`` generated an attempt's steps, so that only that flag measures it again."""
-    return bool(recover_path(read_steps(attempt), attempt.cell))
+def format_option(name: str, value: object) -> list[str]:
+    """Return the arguments that give an option a value, or each value of a list."""
+    flag = "--json" if name == "as_json" else f"--{name.replace('_', '-')}"
+    if isinstance(value, bool):
+        return [flag] if value else []
+    values = value if isinstance(value, list) else [value]
+    return [word for item in values for word in (flag, str(item))]
 
 
-def plan_reruns(attempts: Iterable[Attempt], *, fills_gaps: bool = False) -> list[Rerun]:
-    """Return as few commands as possible. Each stage keeps the sampling of its newest attempt.
+def can_repeat(attempt: Attempt) -> bool:
+    """Return whether a command can. Early releases had other providers, and each ``--path`` has its own steps."""
+    return attempt.environment.must_agree.get("provider") in PROVIDERS and not has_upgrade_path(attempt)
 
-    Stages with different cells share a command only if that ``fills_gaps``: it also measures the other combinations.
+
+def plan_missing(grid: ResultGrid[Stored]) -> list[Rerun]:
+    """Return the runs with ``--missing`` that end a refusal, or else those that leave nothing to measure.
+
+    They name all cells of a stage's table, because new results must not stand beside outdated ones.
     """
-    ranked = sorted(attempts, key=rank)
-    by_environment = group_pairs(((get_facts(attempt), attempt.cell.distro), attempt) for attempt in ranked)
+    if grid.mixed:
+        tables = [table for table in grid.mixed if all(can_repeat(candidate.attempt) for candidate in table)]
+        # After an edit of [node], a run gets another kind of node.
+        tables = [table for table in tables if not any(name.startswith("node/") for name in table[0].changes)]
+        return _merge([_plan_stage([candidate.attempt for candidate in table]) for table in tables], fills_gaps=True)
+    user_attempts = [attempt for attempt in grid.chosen if not attempt.is_reference and can_repeat(attempt)]
+    by_kind = group_pairs((get_facts(attempt), attempt) for attempt in user_attempts)
+    wanted = [standing for standing in grid.standings if standing.needs_run and standing.kind in by_kind]
+    wanted = [standing for standing in wanted if standing.attempt is None or can_repeat(standing.attempt)]
     reruns = []
-    for members in by_environment.values():
-        by_stage = group_pairs((attempt.stage, attempt) for attempt in members)
-        single = [_plan_stage(by_stage[stage]) for stage in by_name if stage in by_stage]
-        reruns += _merge(single, fills_gaps)
-    return reruns
+    for (kind, stage), cells in group_pairs(((entry.kind, entry.stage), entry.cell) for entry in wanted).items():
+        table = [attempt for attempt in by_kind[kind] if attempt.stage == stage]
+        cells += [attempt.cell for attempt in table]
+        reruns.append(Rerun(example=by_kind[kind][0], cells=cells, stages=[stage], sampling=_choose_sampling(table)))
+    return _merge(reruns, fills_gaps=True)
 
 
-def advise_rerun(attempts: Sequence[Attempt], *flags: str) -> str:
-    """Return the end of a report's sentence that says how to measure attempts again."""
-    plain = [attempt for attempt in attempts if not has_upgrade_path(attempt)]
-    reruns = plan_reruns(plain)
+def plan_reruns(attempts: Iterable[Attempt]) -> list[Rerun]:
+    """Return as few runs as possible that measure exactly these attempts again."""
+    ranked = sorted(filter(can_repeat, attempts), key=rank)
+    tables = group_pairs(((get_facts(attempt), attempt.stage), attempt) for attempt in ranked)
+    return _merge([_plan_stage(table) for table in tables.values()], fills_gaps=False)
+
+
+def advise_reruns(reruns: Sequence[Rerun], *flags: str) -> str:
+    """Return the end of a report's sentence that says how to measure again."""
     commands = [f"`{rerun.format_command(*flags)}`" for rerun in reruns]
-    if len(plain) < len(attempts):
-        commands.append("your `lab run --path` again")
-    return f"run {' and '.join(commands)} with your usual options."
+    return f"run {' and '.join(commands)}." if commands else "repeat their `lab run`, with any `--path` that it had."
 
 
-def _plan_stage(ranked: Sequence[Attempt]) -> Rerun:
-    newest = ranked[0]
-    stage = by_name[newest.stage]
+def read_sampling(attempt: Attempt) -> dict[str, Any]:
+    """Return the flags that an attempt's stage has used, with their values."""
+    stage = by_name[attempt.stage]
     defaults = stage.params(Options())
     varied = stage.params(Options(reps=1, order="random"))
     sampling = {}
     for name, flag in FLAG_BY_INPUT.items():
         parameter = name.removeprefix("param/")
         # The eviction-priority stage has one repetition, whatever the flag says.
-        if name in newest.stamp.inputs and varied.get(parameter) != defaults.get(parameter):
-            sampling[flag] = newest.stamp.inputs[name]
-    return Rerun(
-        provider=newest.environment.must_agree.get("provider", ""),
-        cells=sorted({attempt.cell for attempt in ranked}, key=get_sort_key),
-        stages=[stage.name],
-        sampling=sampling,
-    )
+        if name in attempt.stamp.inputs and varied.get(parameter) != defaults.get(parameter):
+            sampling[flag] = attempt.stamp.inputs[name]
+    return sampling
 
 
-def _merge(reruns: Sequence[Rerun], fills_gaps: bool) -> list[Rerun]:
+def _choose_sampling(table: Sequence[Attempt]) -> dict[str, Any]:
+    """A result is never to be replaced by one with fewer repetitions."""
+    samplings = [read_sampling(attempt) for attempt in table]
+    return max(samplings, key=lambda sampling: (sampling.get("--reps", 0), samplings.count(sampling)), default={})
+
+
+def _plan_stage(table: Sequence[Attempt]) -> Rerun:
+    cells = [attempt.cell for attempt in table]
+    return Rerun(example=table[0], cells=cells, stages=[table[0].stage], sampling=_choose_sampling(table))
+
+
+def _merge(reruns: Sequence[Rerun], *, fills_gaps: bool) -> list[Rerun]:
+    """Stages with different cells share a command only if that ``fills_gaps``: it also measures the other entries."""
     merged: list[Rerun] = []
-    for rerun in reruns:
+    for rerun in sorted(reruns, key=lambda rerun: list(by_name).index(rerun.stages[0])):
         for index, other in enumerate(merged):
-            has_same_sampling = all(other.sampling.get(flag, value) == value for flag, value in rerun.sampling.items())
-            if has_same_sampling and (fills_gaps or other.cells == rerun.cells):
-                merged[index] = Rerun(
-                    provider=rerun.provider,
-                    cells=sorted({*other.cells, *rerun.cells}, key=get_sort_key),
+            if _can_merge(rerun, other) and (fills_gaps or set(other.cells) == set(rerun.cells)):
+                merged[index] = replace(
+                    other,
+                    cells=[*other.cells, *rerun.cells],
                     stages=[*other.stages, *rerun.stages],
                     sampling={**other.sampling, **rerun.sampling},
                 )
                 break
         else:
             merged.append(rerun)
-    return merged
+    return [replace(rerun, cells=sorted(set(rerun.cells), key=get_sort_key)) for rerun in merged]
+
+
+def _can_merge(rerun: Rerun, other: Rerun) -> bool:
+    has_same_sampling = all(other.sampling.get(flag, value) == value for flag, value in rerun.sampling.items())
+    return has_same_sampling and get_facts(rerun.example) == get_facts(other.example)

@@ -6,24 +6,32 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from lab.report.analysis import Analysis
-from lab.report.selection import Selection
+from lab.report.omissions import describe_omissions, suggest_missing
 from lab.report.versions import name_cells
+from lab.results.choice import rank
+from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 
 
-def describe_origin(analysis: Analysis, selection: Selection) -> list[str]:
-    """Return the sentences that say where the first results of a report are from."""
-    return [analysis.describe_run(), *_describe_newest_run(analysis, selection), *selection.describe_omissions()]
+def describe_origin(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
+    """Return the sentences that say where the first results of a report are from, and what is missing."""
+    return [
+        analysis.describe_run(),
+        *_describe_newest_run(analysis, grid),
+        *describe_omissions(grid),
+        *suggest_missing(grid),
+    ]
 
 
-def _describe_newest_run(analysis: Analysis, selection: Selection) -> list[str]:
+def _describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
     """Return sentences about the user's newest run, unless the results of ``analysis`` are all from that run."""
     attempts = analysis.group.attempts
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
     run_attempts = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
     sentences = []
     subject = "The newest run"
-    newest = selection.newest
+    stored = (*grid.chosen, *grid.replaced, *grid.invalid)
+    newest = min((attempt for attempt in stored if not (attempt.quick or attempt.is_reference)), key=rank, default=None)
     if newest is not None and not newest.is_counted and newest.run_id != newest_valid.run_id:
         reasons = "; ".join(newest.exclusion_reasons)
         sentences.append(f"**The newest run ({_format_start([newest])}) does not count:** {reasons}")

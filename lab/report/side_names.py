@@ -14,7 +14,7 @@ from lab.kubernetes.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
 from lab.report.cell_pairs import has_only_shared, pair_cells
 from lab.report.sides import Side, build_side, load_published
-from lab.results.choice import get_sort_key
+from lab.results.choice import get_sort_key, rank
 
 Option = tuple[Side, Mapping[str, str]]
 """What a name can stand for, and its environment."""
@@ -55,12 +55,19 @@ def _is_with_itself(pair: Sequence[Option]) -> bool:
     return has_only_shared(pair_cells(a.cells, b.cells))
 
 
+def _rank_environment(analysis: Analysis) -> tuple[object, ...]:
+    """A comparison is about what the user has measured last, and not about the fullest table."""
+    groups = [group for group in analysis.groups_of_owner if group.origin == analysis.group.origin]
+    newest = min(rank(attempt) for group in groups for attempt in group.attempts)
+    return analysis.group.is_reference, not any(group.is_current for group in groups), newest
+
+
 def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Option]:
-    """Return what a name can stand for, in the order of the summary."""
+    """Return what a name can stand for, the newest first."""
     if name.endswith(".toml"):
         return [(load_published(Path(name)), {})]
     folder, selector = _split_folder(name)
-    analyses = read(Path(folder) if folder else results)
+    analyses = sorted(read(Path(folder) if folder else results), key=_rank_environment)
     named = list_named_cells(selector, _list_cells(analyses)) if selector else []
     options = []
     for first in analyses:

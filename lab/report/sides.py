@@ -142,7 +142,7 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     attempts = []
     for stage in analyses[0].stages:
         for analysis in analyses:
-            if table := analysis.group.comparisons.get(stage):
+            if table := analysis.group.tables.get(stage):
                 attempts += [attempt for attempt in table.attempts if attempt.cell.name in names]
     return attempts
 

@@ -1,4 +1,4 @@
-"""Render ``results/summary.md`` deterministically: the newest answer, its evidence, then other results."""
+"""Render ``results/summary.md`` deterministically: the answer, its evidence, then other results."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ from lab.report.analysis import PLACEHOLDER, SIGNS, Analysis
 from lab.report.evidence import quote_rankings
 from lab.report.findings import FindingOutcome, list_findings
 from lab.report.grids import Column, Grid, fits_page, split
+from lab.report.omissions import group_invalid, sort_for_display
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
+from lab.report.reruns import read_sampling
 from lab.report.runs import describe_origin
-from lab.report.selection import Selection, StageTable
 from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exactly
 from lab.results.choice import format_attempt, get_choice_key
 from lab.results.contrast import get_software
+from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
+from lab.results.tables import StageTable
 from lab.stages.common import admission
 from lab.stages.common.tables import Entry
 
@@ -47,7 +50,7 @@ NOT_COMPARABLE = "Results from other kinds of nodes share no table with those ab
 NOT_OWN = "You did not measure the reference results. They leave out what you measured on the same kind of node."
 
 
-def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") -> str:
+def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes: str = "") -> str:
     """Render the summary. ``notes`` is the content of ``notes.md``."""
     if not analyses:
         return "# No results yet\n\nStart with `lab run --versions v1.36.5,v1.37.1`.\n"
@@ -55,7 +58,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
     # What an earlier release measured in the same environment is part of the answer.
     superseded = [other for other in others if other.group.origin == first.group.origin]
     elsewhere = others[len(superseded) :]
-    origin = _render_sentences(describe_origin(first, selection))
+    origin = _render_sentences(describe_origin(first, result_grid))
     if elsewhere:
         origin += f" [{OTHER_RESULTS}](#other-results) follow at the end."
     title = first.heading or first.title()
@@ -75,7 +78,7 @@ def render(analyses: Sequence[Analysis], selection: Selection, notes: str = "") 
         paragraphs += [f"## {OTHER_RESULTS}", introduce_other_results(first, elsewhere)]
     for other in elsewhere:
         paragraphs += _render_other(other, "###")
-    if hidden := list_excluded(selection):
+    if hidden := list_excluded(result_grid):
         paragraphs.append(_collapse("Excluded attempts", [bullets(hidden)]))
     if rest := remove_advice(notes):
         paragraphs.append(_collapse("Notes", [rest]))
@@ -96,7 +99,7 @@ def list_charted_stages(analysis: Analysis) -> list[str]:
     """List the stages whose chart the summary shows. It expects ``<stage>.svg`` in its folder."""
     names = []
     for name in analysis.measured_stages:
-        attempts = analysis.group.comparisons[name].attempts
+        attempts = analysis.group.tables[name].attempts
         is_observed = any(attempt.observation is not None for attempt in attempts)
         if analysis.stages[name].chart and is_observed:
             names.append(name)
@@ -186,10 +189,8 @@ def list_failures(analysis: Analysis) -> list[str]:
             lines.append(_add_label(remark.verdict, remark.text))
     for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
-    for text in (*analysis.warnings, *analysis.list_changes(), *map(protect, analysis.list_substituted_keys())):
+    for text in (*analysis.warnings, *analysis.describe_edits(), *map(protect, analysis.list_substituted_keys())):
         lines.append(f"⚠️ {text}.")
-    if suggestion := analysis.suggest_missing():
-        lines.append(suggestion)
     return lines
 
 
@@ -200,7 +201,7 @@ def _add_label(verdict: Verdict, text: str) -> str:
 def list_software_differences(analysis: Analysis) -> list[str]:
     """List the node's software and CPU models that differ between the cells of a stage."""
     stages: dict[tuple[str, str], list[str]] = {}
-    for stage, comparison in analysis.group.comparisons.items():
+    for stage, comparison in analysis.group.tables.items():
         for name, versions in _describe_differing_software(comparison).items():
             stages.setdefault((name, versions), []).append(stage)
     lines = []
@@ -251,11 +252,11 @@ def _render_evidence(analysis: Analysis, level: str, *, with_charts: bool) -> li
         paragraphs += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
         grids = build_grids(analysis, name)
         paragraphs += _render_grids(grids["main"] + grids["explanation"])
-        for quotation in quote_rankings(analysis.group.comparisons[name]):
+        for quotation in quote_rankings(analysis.group.tables[name]):
             paragraphs += [paragraph(quotation.caption), f"```text\n{quotation.line}\n```"]
         if with_charts and name in list_charted_stages(analysis):
             paragraphs.append(f"![{title}]({name}.svg)")
-        notes = list_notes(analysis, analysis.group.comparisons[name])
+        notes = list_notes(analysis, analysis.group.tables[name])
         paragraphs.append(bullets(map(protect, notes)))
         detail_grids = grids["details"] + later_pods.get(name, [])
         if details := _render_grids(detail_grids):
@@ -383,7 +384,7 @@ def _make_keys(names: Iterable[str]) -> list[tuple[str, ...]]:
     return keys
 
 
-def list_notes(analysis: Analysis, comparison: StageTable) -> list[str]:
+def list_notes(analysis: Analysis, comparison: StageTable, *, with_problems: bool = True) -> list[str]:
     """List a stage's notes and problems, followed by their versions unless they apply to all."""
     stage = analysis.stages[comparison.stage]
     by_note: dict[str, list[Cell]] = {}
@@ -392,7 +393,7 @@ def list_notes(analysis: Analysis, comparison: StageTable) -> list[str]:
         if attempt.observation is not None:
             notes.extend(stage.notes(attempt.observation, analysis.labels))
         notes.extend(admission.list_notes(attempt.raw(), analysis.labels))
-        if attempt.problem:
+        if attempt.problem and with_problems:
             notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):
             by_note.setdefault(note, []).append(attempt.cell)
@@ -409,7 +410,7 @@ def build_attempts_table(analysis: Analysis) -> Table:
     """Return a table of the attempts behind the results."""
     rows = []
     for stage in analysis.measured_stages:
-        comparison = analysis.group.comparisons[stage]
+        comparison = analysis.group.tables[stage]
         for attempt in comparison.attempts:
             inputs = comparison.format_inputs(attempt)
             rows.append([stage, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
@@ -433,11 +434,11 @@ def _format_fact(value: str) -> str:
     return value[:12] if is_sha256 else _join_lines(value)
 
 
-def list_excluded(selection: Selection) -> list[str]:
+def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
-    lines = [f"{reason}: {', '.join(names)}" for reason, names in selection.left_out.items()]
-    chosen = {get_choice_key(attempt): attempt for attempt in selection.attempts}
-    for attempt in selection.replaced:
+    lines = [f"{reason}: {', '.join(names)}" for reason, names in group_invalid(result_grid).items()]
+    chosen = {get_choice_key(attempt): attempt for attempt in result_grid.attempts}
+    for attempt in sort_for_display(result_grid.replaced):
         name = format_attempt(attempt)
         if attempt.is_reference:
             name += f" {REFERENCE}"
@@ -452,6 +453,8 @@ def _explain_replacement(old: Reading, new: Reading) -> str:
         return "a copy of another attempt"
     if old.is_reference and not new.is_reference:
         return "replaced by your attempt"
+    if read_sampling(old) != read_sampling(new):
+        return "measured with other flags"
     if old.started_unix > new.started_unix:
         return "replaced by an earlier attempt that fits today's files"
     return "replaced by a newer attempt"

@@ -10,20 +10,22 @@ from lab.experiment import Experiment
 from lab.report import summary_check
 from lab.report.analysis import Analysis
 from lab.report.chart_files import update_charts
-from lab.report.selection import Selection
 from lab.report.versions import REFERENCE
+from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Store
 from lab.stages import by_name
 
 
-def write_reports(experiment: Experiment, store: Store, analyses: Sequence[Analysis], selection: Selection) -> None:
+def write_reports(
+    experiment: Experiment, store: Store, analyses: Sequence[Analysis], grid: ResultGrid[Reading]
+) -> None:
     """Write all reports to the results folder."""
     if analyses:
         update_charts(store.root, analyses[0])
-    if upgrades := format_upgrades(selection.attempts, experiment):
+    if upgrades := format_upgrades(grid.attempts, experiment):
         write_atomically(store.root / "upgrade.md", upgrades)
-    summary = summary_check.render_marked(analyses, selection, read_notes(store))
+    summary = summary_check.render_marked(analyses, grid, read_notes(store))
     write_atomically(store.root / "summary.md", summary)
 
 

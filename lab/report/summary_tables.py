@@ -10,7 +10,9 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from lab.report.selection import Selection
+from lab.report.omissions import list_excluded_names
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
 
 _FIRST_TITLE = "# Summary of results\n"
 _ATTEMPTS_HEADER = ["Stage", "Version", "Attempt", "Run", "Inputs"]
@@ -49,24 +51,24 @@ def has_tables(text: str) -> bool:
     return bool(_read_attempts(text))
 
 
-def find_difference(text: str, selection: Selection, notes: str) -> str:
+def find_difference(text: str, grid: ResultGrid[Reading], notes: str) -> str:
     """Describe the first difference in attempts, verdicts or changed inputs; an empty string if there is none."""
     attempts = set()
     judgements = set()
-    for attempt in selection.attempts:
+    for attempt in grid.attempts:
         cell = attempt.cell.label
         attempts.add(_Attempt(attempt.stage, cell, str(attempt.number), attempt.run_id))
         for judgement in attempt.judgements:
             judgements.add(_Judgement(judgement.claim, cell, judgement.verdict.value))
     if other_attempts := attempts ^ _read_attempts(text):
         return f"{max(other_attempts)} was added, replaced or removed"
-    excluded = set(selection.list_excluded_names()) ^ set(_ATTEMPT_NAME.findall(text))
+    excluded = set(list_excluded_names(grid)) ^ set(_ATTEMPT_NAME.findall(text))
     if other_names := excluded - set(_ATTEMPT_NAME.findall(notes)):
         return f"{min(other_names)} was added or removed"
     written = set(_read_verdicts(text))
     if judgements != written:
         return _describe_verdicts(written - judgements, judgements - written)
-    edited = _list_edited_inputs(selection)
+    edited = _list_edited_inputs(grid)
     if bool(edited) != bool(_CHANGED.search(text)):
         return f"the experiment's inputs have changed: {', '.join(edited) or 'they are those of the results again'}"
     return ""
@@ -82,10 +84,10 @@ def _describe_verdicts(before: set[_Judgement], now: set[_Judgement]) -> str:
     return f"{text}, and {len(others)} more differ" if others else text
 
 
-def _list_edited_inputs(selection: Selection) -> list[str]:
+def _list_edited_inputs(grid: ResultGrid[Reading]) -> list[str]:
     names: list[str] = []
-    for group in selection.groups:
-        for table in group.comparisons.values():
+    for group in grid.groups:
+        for table in group.tables.values():
             names += table.changes
     return list(dict.fromkeys(names))
 

@@ -38,7 +38,7 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
         if all(text == NOT_MEASURED for text, _ in effect.texts):
             continue
         label = strip_markup(effect.label)
-        is_outdated = analysis.group.comparisons[effect.stage].changes
+        is_outdated = analysis.group.tables[effect.stage].changes
         labels.append(f"{label} (outdated)" if is_outdated else label)
         attempts = analysis.index_attempts(effect.stage)
         texts = []

@@ -112,6 +112,9 @@ class Reading(Attempt):
 
 def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     """Parse and judge an attempt. Claims written after it started are UNKNOWN, except in a quick run."""
+    stored = {field.name: getattr(attempt, field.name) for field in fields(Attempt)}
+    if attempt.stage not in by_name:
+        return Reading(**stored, observation=None, view=None, problem="the lab has no such stage", judgements=())
     later: set[str] = set()
     is_assumed = False
     if not attempt.quick:
@@ -130,7 +133,7 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
             current = judge(stage, attempt.cell, without_rule, claims.claims, later)
             judgements = tuple(map(caveat.apply, judgements, judged.judgements, current.judgements))
     return Reading(
-        **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
+        **stored,
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,

@@ -1,4 +1,4 @@
-"""Say where a stage of a cell stands. The plan, ``--missing``, the reports and their commands all ask :func:`assess`.
+"""An entry of the grid: where a stage of a cell stands, and whether it needs a run.
 
 For example, a user measures ``class`` and ``cpu``, interrupts ``eviction``, and then edits a pod of ``cpu``. Now
 ``class`` is CURRENT, ``cpu`` is CHANGED and ``eviction`` is MISSING. If the user undoes the edit, ``cpu`` is CURRENT.
@@ -10,16 +10,19 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from lab.core.model import Cell
-from lab.experiment import Experiment
+from lab.results.choice import Facts, get_facts
 from lab.results.identity import revisions
-from lab.results.identity.compare import Identity, compare, name_inputs
-from lab.results.identity.stored import compare_with_today, identify
+from lab.results.identity.compare import Identity, IdentityDifference, name_inputs
 from lab.results.reading import Reading
 
 
 class State(StrEnum):
     """The first of these that applies. The values appear in the JSON of `lab plan`."""
 
+    ELSEWHERE = "elsewhere"
+    """There is no attempt, and the entry of another kind of node stands for it."""
+    REMOVED = "removed"
+    """The experiment does not have the stage."""
     MISSING = "missing"
     CHANGED = "changed"
     FAILED = "failed"
@@ -32,23 +35,19 @@ class State(StrEnum):
 class Standing:
     """The state of a stage in a cell, and the attempt that decides it."""
 
+    kind: Facts = ()
+    """The kind of node. It is empty for one that a plan has yet to boot."""
     cell: Cell
     stage: str
-    state: State
+    state: State = State.MISSING
     attempt: Reading | None = None
+    identity: Identity | None = None
     changes: tuple[str, ...] = ()
     """The user's inputs that differ, by their names in a stamp."""
     has_other_release: bool = False
     """Whether this release would measure it differently, even if another state comes first."""
-    is_reusable: bool = False
-    """Whether `lab run --missing` keeps the attempt."""
-
-    @property
-    def needs_run(self) -> bool:
-        """Whether it lacks a result, and a run with today's files could give one."""
-        if self.state is State.FAILED and self.attempt and not self.has_other_release:
-            return not self.attempt.would_fail_again
-        return not self.is_reusable
+    needs_run: bool = True
+    """Whether it lacks a result, and a run with today's files could give one. ``--missing`` measures exactly these."""
 
     def explain(self) -> str:
         """Return the state in a few words."""
@@ -57,43 +56,33 @@ class Standing:
             State.CHANGED: f"changed: {name_inputs(self.changes)}",
             State.FAILED: "failed, or a verdict is unknown",
             State.OTHER_RELEASE: "from another release of the lab, or another setup of its nodes",
-            State.CURRENT: "current",
         }
-        return texts[self.state]
+        return texts.get(self.state, self.state.value)
 
 
-def assess(
-    cell: Cell, stage: str, attempt: Reading | None, experiment: Experiment, planned: Identity | None = None
-) -> Standing:
-    """Compare a chosen attempt with a planned one, or else with what its own command would measure today."""
-    if attempt is None:
-        return Standing(cell=cell, stage=stage, state=State.MISSING)
-    if planned is None:
-        difference = compare_with_today(attempt, experiment)
-    else:
-        difference = compare(identify(attempt, experiment), planned)
+def assess(attempt: Reading, identity: Identity, difference: IdentityDifference) -> Standing:
+    """Return the standing of an attempt that has this difference from what a run would measure."""
     has_other_release = bool(difference.release or difference.setup)
-    is_reusable = False
     if difference.inputs:
         state = State.CHANGED
+        needs_run = True
     elif not attempt.is_complete:
         state = State.FAILED
+        needs_run = has_other_release or not attempt.would_fail_again
     else:
         state = State.OTHER_RELEASE if has_other_release else State.CURRENT
         # An upgrade of the lab alone costs no measurement.
-        is_invalid = has_other_release and _is_invalidated(attempt, experiment)
+        is_invalid = has_other_release and any(change.invalidates for change in identity.missed_changes)
         is_newer = revisions.find_revision(attempt) > revisions.CURRENT
-        is_reusable = not (difference.setup or is_invalid or is_newer)
+        needs_run = bool(difference.setup or is_invalid or is_newer)
     return Standing(
-        cell=cell,
-        stage=stage,
+        kind=get_facts(attempt),
+        cell=attempt.cell,
+        stage=attempt.stage,
         state=state,
         attempt=attempt,
+        identity=identity,
         changes=difference.inputs,
         has_other_release=has_other_release,
-        is_reusable=is_reusable,
+        needs_run=needs_run,
     )
-
-
-def _is_invalidated(attempt: Reading, experiment: Experiment) -> bool:
-    return any(change.invalidates for change in identify(attempt, experiment).missed_changes)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -16,6 +16,7 @@ from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
 from lab.results.cached import CachedStore
+from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity, identify_plan
 from lab.results.reading import Reading, read
@@ -52,6 +53,13 @@ class Lab:
         if isinstance(self.store, CachedStore):
             return self.store.read(attempt, self.claims)
         return read(attempt, self.claims)
+
+    def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
+        """Return the grid of the stored attempts, or of those of some stages."""
+        if stages is None:
+            return build_grid(self.store.attempts(), self.experiment, self.claims.stages, self.read)
+        attempts = [attempt for stage in stages for attempt in self.store.attempts(stage=stage.name)]
+        return build_grid(attempts, self.experiment, self.claims.stages, self.read)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""

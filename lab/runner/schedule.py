@@ -9,50 +9,34 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
+from itertools import product
 
-from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
-from lab.results.choice import choose
-from lab.results.identity.compare import compare
-from lab.results.identity.stored import identify
 from lab.results.reading import Reading
-from lab.results.standing import Standing, State, assess
+from lab.results.standing import Standing, State
 from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.stages.common.contract import Stage
 
 LOWEST_LIMIT = 3
 """The droplet limit that is assumed if the token may not read the account."""
 
 
-def assess_stage(stage: Stage, plan: Plan, lab: Lab, *, with_reference: bool = False) -> dict[Cell, Standing]:
-    """Say where a stage stands in the cells of a plan, and in all others that were measured on its kind of node."""
-    choice = choose(lab.store.attempts(stage=stage.name), lab.experiment)
-    standings: dict[Cell, Standing] = {}
-    for attempt in (*choice.held_back, *choice.chosen):
-        cell = attempt.cell
-        if cell in standings or cell.distro != plan.cells[0].distro:
-            continue
-        if attempt.is_reference and not with_reference:
-            continue
-        planned = lab.identify_plan(stage, cell, plan.options)
-        if not compare(identify(attempt, lab.experiment), planned).environment:
-            standings[cell] = assess(cell, stage.name, lab.read(attempt), lab.experiment, planned)
-    missing = {cell: assess(cell, stage.name, None, lab.experiment) for cell in plan.cells}
-    return missing | standings
-
-
 def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[Standing]:
     """Say where each stage of each cell of a plan stands."""
-    stages = [assess_stage(stage, plan, lab, with_reference=with_reference) for stage in plan.stages]
-    return [by_cell[cell] for cell in plan.cells for by_cell in stages]
+    grid = lab.build_grid(plan.stages)
+    standings = []
+    for cell, stage in product(plan.cells, plan.stages):
+        planned = partial(lab.identify_plan, stage, cell, plan.options)
+        standings.append(grid.look_up(cell, stage.name, planned, with_reference=with_reference))
+    return standings
 
 
 def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
     """Return the attempts that `lab run --missing` uses instead of measuring again."""
-    return [standing.attempt for standing in standings if standing.attempt and standing.is_reusable]
+    return [standing.attempt for standing in standings if standing.attempt and not standing.needs_run]
 
 
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:

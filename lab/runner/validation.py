@@ -17,12 +17,16 @@ from lab.kubernetes.locked_gates import check_not_locked
 from lab.kubernetes.releases import explain_missing_release, is_known_release
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
-from lab.results.choice import MESSAGE_COLUMNS
-from lab.results.identity.compare import name_inputs
+from lab.report.omissions import MESSAGE_COLUMNS
+from lab.results.choice import get_sort_key
+from lab.results.edits import name_edits
+from lab.results.grid import ResultGrid
+from lab.results.identity.compare import FLAG_BY_INPUT
+from lab.results.standing import Standing
+from lab.results.store import Attempt
 from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import assess_stage
 from lab.stages import by_name, list_default_names, written
 from lab.stages.common import inside, policies
 from lab.stages.common.contract import Setup, Stage
@@ -201,7 +205,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
 
 def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
     """Return the planned stages, and those that another run of the experiment would have."""
-    claimed = [claim.stage for claim in lab.claims.claims]
+    claimed = lab.claims.stages
     names = [*list_default_names(lab.experiment, claimed), *claimed]
     stages = {name: by_name[name] for name in names if name in by_name}
     stages |= {stage.name: stage for stage in plan.stages}
@@ -220,29 +224,38 @@ def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning for every stage whose new attempts the summary would refuse to show next to earlier ones."""
+    """Return a warning if the summary would refuse to show the new attempts next to earlier ones."""
     if not plan.cells or plan.options.quick:
         return []
-    warnings = []
-    for stage in plan.stages:
-        try:
-            standings = assess_stage(stage, plan, lab)
-        except ResultsError as error:
-            return [f"the summary will refuse the results with exit code 4: {error}"]
-        cells = []
-        inputs: set[str] = set()
-        for cell, standing in standings.items():
-            if standing.changes and cell not in plan.cells:
-                cells.append(cell.label)
-                inputs.update(standing.changes)
-        if cells:
-            names = name_inputs(sorted(inputs))
-            text = (
-                f"stage {stage.name} was measured on {', '.join(cells)} with other inputs ({names}), so the "
-                "summary will refuse the results with exit code 4; add those versions to this run, or use --results"
-            )
-            warnings.append("\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: "))))
-    return warnings
+    try:
+        grid = lab.build_grid(plan.stages)
+    except ResultsError as error:
+        return [f"the summary will refuse the results with exit code 4: {error}"]
+    conflicts = [standing for stage in plan.stages for standing in _list_conflicts(stage, plan, lab, grid)]
+    if not conflicts:
+        return []
+    stages = ", ".join(dict.fromkeys(standing.stage for standing in conflicts))
+    cells = ", ".join(dict.fromkeys(standing.cell.label for standing in conflicts))
+    inputs = [name for standing in conflicts for name in standing.changes]
+    names = name_edits(inputs, [standing.attempt for standing in conflicts if standing.attempt], lab.experiment)
+    text = (
+        f"{stages} of {cells} had other inputs ({names}), so the summary will refuse the results with exit code 4; "
+        "add those versions to this run, or use --results"
+    )
+    return ["\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: ")))]
+
+
+def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt]) -> list[Standing]:
+    stored = [attempt.cell for attempt in grid.chosen if attempt.cell.distro == plan.cells[0].distro]
+    cells = sorted({*stored, *plan.cells}, key=get_sort_key)
+    standings = [
+        grid.look_up(cell, stage.name, partial(lab.identify_plan, stage, cell, plan.options)) for cell in cells
+    ]
+    adds_cell = any(standing.attempt is None and standing.cell in plan.cells for standing in standings)
+    if not adds_cell and all(name in FLAG_BY_INPUT for standing in standings for name in standing.changes):
+        # A trial with other flags leaves the table as it is.
+        return []
+    return [standing for standing in standings if standing.changes and standing.cell not in plan.cells]
 
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:

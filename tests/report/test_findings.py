@@ -13,7 +13,7 @@ from lab.report import article_remarks, article_values, evidence, page, summary
 from lab.report.analysis import build_analyses
 from lab.report.findings import is_near, list_findings
 from lab.report.pivot import build_grids
-from lab.report.selection import select
+from lab.results.grid import build_grid
 from lab.results.reading import read_all
 from lab.stages import by_name
 from tests.conftest import ROOT
@@ -41,7 +41,7 @@ def published(tmp_path, monkeypatch):
 
 
 def analyse(readings, experiment=EXPERIMENT):
-    selection = select(readings, experiment)
+    selection = build_grid(readings, experiment)
     return build_analyses(selection.groups, CLAIMS.claims, experiment), selection
 
 
@@ -65,7 +65,7 @@ def edit(path, old, new):
 def test_the_recorded_digests_are_those_of_the_bundled_pods(readings):
     (analysis,), _ = analyse(readings)
     recorded = article_values.load()[0].pod_digests
-    tables = analysis.group.comparisons
+    tables = analysis.group.tables
     current = {stage: article_values.hash_pods(tables[stage].identities["upstream-v1.36.5"]) for stage in recorded}
     assert recorded == current, "if the pods are still the article's, update pod_digests in results/published.toml"
 

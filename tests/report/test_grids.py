@@ -13,8 +13,9 @@ from lab.report.analysis import build_analyses, format_answer
 from lab.report.grids import split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
-from lab.report.selection import group_attempts, select
+from lab.results.grid import build_grid
 from lab.results.reading import read_all
+from lab.results.tables import group_attempts
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
@@ -123,7 +124,7 @@ def test_the_pod_without_requests_is_not_highlighted(readings, stage):
 
 def test_the_page_colours_nothing_on_a_fixed_version(readings):
     fixed = [reading for reading in readings if reading.cell.label == "v1.37.1"]
-    assert 'class="bad"' not in page.render([find(fixed)], select(fixed, EXPERIMENT))
+    assert 'class="bad"' not in page.render([find(fixed)], build_grid(fixed, EXPERIMENT))
 
 
 def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
@@ -151,7 +152,7 @@ def test_a_stage_that_some_versions_lack_names_its_versions(readings):
 
 
 def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):
-    text = summary.render([find(readings)], select(readings, EXPERIMENT))
+    text = summary.render([find(readings)], build_grid(readings, EXPERIMENT))
     visible = re.sub(r"<details>.*?</details>", "", text, flags=re.DOTALL)
 
     without_logs = re.sub(r"```text\n.*\n```", "", text)
@@ -215,7 +216,7 @@ def split_controls(grid, weight):
 @pytest.mark.parametrize("render", [summary.render, page.render], ids=["Markdown", "HTML"])
 def test_only_reports_about_the_article_show_its_yaml(readings, render):
     analysis = find(readings)
-    selection = select(readings, EXPERIMENT)
+    selection = build_grid(readings, EXPERIMENT)
     assert "spec:\n  resources: {}" in render([analysis], selection)
     other = replace(analysis, claims=[replace(claim, when="True") for claim in analysis.claims])
     text = render([other], selection)

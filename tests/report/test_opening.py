@@ -12,9 +12,9 @@ from lab.report import summary, terminal
 from lab.report.analysis import build_analyses, format_answer
 from lab.report.opening import format_opening
 from lab.report.result_line import describe_result
-from lab.report.selection import group_attempts
 from lab.results.reading import read_all
 from lab.results.store import Store
+from lab.results.tables import group_attempts
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 

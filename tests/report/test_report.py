@@ -27,14 +27,14 @@ from lab.report import ci, diff, diff_text, export, page, pictures, summary, ter
 from lab.report.analysis import Analysis, build_analyses, format_versions
 from lab.report.news import News
 from lab.report.quantities import classify_change
-from lab.report.selection import StageTable
-from lab.report.selection import select as select_for
 from lab.report.side_names import load_sides
 from lab.report.sides import load_published
+from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
+from lab.results.tables import StageTable
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
@@ -80,7 +80,7 @@ def raw_of_captures(monkeypatch):
 
 
 def select(attempts):
-    return select_for(attempts, EXPERIMENT)
+    return build_grid(attempts, EXPERIMENT)
 
 
 def build_analysis(*attempts: Reading, text: str | None = None) -> Analysis:
@@ -522,7 +522,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     analysis = build_analysis(failed)
     selection = select([failed])
     assert "timed out" in summary.render([analysis], selection)
-    assert page.build_values_table(analysis, analysis.group.comparisons["class"], page.RawLines()) == []
+    assert page.build_values_table(analysis, analysis.group.tables["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
     assert load_sides([BEFORE], Path("results"), lambda _: [analysis])[0].cells[0].points == {}
 
@@ -645,5 +645,5 @@ def test_the_chart_keeps_ratios_on_both_sides_of_ten_percent_apart(monkeypatch):
     analysis = build_analysis(attempt("v1.36.5", "cpu"), attempt("v1.36.5", "cpu", cell=cell_of(AFTER)))
     ratios = iter([0.0951, 0.1049])
     monkeypatch.setattr(cpu_report, "compute_ratio", lambda _: next(ratios))
-    (axes,) = pictures.draw(analysis, analysis.group.comparisons["cpu"]).axes
+    (axes,) = pictures.draw(analysis, analysis.group.tables["cpu"]).axes
     assert [text.get_text() for text in axes.texts] == ["9.5%", "10.5%"]

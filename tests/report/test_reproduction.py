@@ -11,8 +11,9 @@ from lab.experiment import Experiment
 from lab.report import article, page, summary
 from lab.report.analysis import build_analyses
 from lab.report.reproduction import describe_for_report, list_sentences
-from lab.report.selection import group_attempts, select
+from lab.results.grid import build_grid
 from lab.results.reading import read_all
+from lab.results.tables import group_attempts
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
@@ -50,7 +51,7 @@ def change(readings, label, claim, **fields):
 
 
 def analyse(readings):
-    selection = select(readings, EXPERIMENT)
+    selection = build_grid(readings, EXPERIMENT)
     return build_analyses(selection.groups, CLAIMS.claims, EXPERIMENT), selection
 
 

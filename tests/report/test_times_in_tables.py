@@ -37,7 +37,7 @@ def test_only_the_tables_with_times_have_the_command(folder, stage, headers):
 
 def test_one_version_has_no_difference_to_explain():
     analysis = read_analysis("experiments/grace-period")
-    table = analysis.group.comparisons["steps"]
+    table = analysis.group.tables["steps"]
     group = replace(analysis.group, comparisons={"steps": replace(table, attempts=table.attempts[:1])})
 
     assert list_advised(replace(analysis, group=group), "steps") == []

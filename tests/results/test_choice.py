@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from lab.core.model import ResultsError
-from lab.results.choice import choose, format_attempt, require_same_inputs
+from lab.results.choice import format_attempt
+from lab.results.grid import build_grid
 from lab.results.importing import count_offers, plan_import, store_offers
 from lab.results.store import Store
 from tests.helpers.captures import claims
@@ -25,7 +26,7 @@ def ship(lab, *arguments, **changes):
 
 
 def list_chosen(lab):
-    return list(choose(lab.store.attempts(), lab.experiment).chosen)
+    return list(build_grid(lab.store.attempts(), lab.experiment).chosen)
 
 
 def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
@@ -36,7 +37,7 @@ def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
     shipped = ship(lab, day=5)
     invalid = measure(lab, day=6, exclusions=["dirty"])
 
-    choice = choose(lab.store.attempts(), lab.experiment)
+    choice = build_grid(lab.store.attempts(), lab.experiment)
 
     assert (choice.chosen, choice.invalid, choice.set_aside) == ((user_attempt,), (invalid,), ())
     assert choice.replaced == (older, shipped, copied, imported)
@@ -55,7 +56,7 @@ def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, 
     elsewhere = ship(make_lab(facts=LOCAL | {"provider": "host"}), OLD)
     user_attempt = measure(lab, inputs=ONE_REPETITION)
 
-    choice = choose(lab.store.attempts(), lab.experiment)
+    choice = build_grid(lab.store.attempts(), lab.experiment)
 
     assert choice.chosen == (user_attempt, elsewhere)
     assert choice.set_aside == ((beside, ("param/repetitions",)),)

@@ -13,8 +13,9 @@ from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
 from lab.experiment.upgrade_path import add_upgrade_steps
-from lab.report.selection import select
+from lab.report.omissions import group_invalid
 from lab.results.choice import format_attempt
+from lab.results.grid import build_grid
 from lab.results.identity.compare import IdentityDifference, compare, identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION, SOURCES
 from lab.results.identity.stored import identify, list_changes
@@ -306,7 +307,7 @@ def test_only_a_legacy_attempt_may_lack_a_built_in_case(released, tmp_path):
 
 
 def select_stored(lab):
-    return select(read_all([*lab.store.attempts(), *lab.store.attempts(quick=True)], lab.claims), lab.experiment)
+    return build_grid(read_all([*lab.store.attempts(), *lab.store.attempts(quick=True)], lab.claims), lab.experiment)
 
 
 def list_places(attempts):
@@ -325,12 +326,12 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
 
     (group,) = selection.groups
     assert (group.facts, group.is_superseded) == (LOCAL, False)
-    assert list_places(group.comparisons["class"].attempts) == list_places([other_cell, newest])
-    assert list_places(group.comparisons["quota"].attempts) == [other_stage.place]
-    assert group.comparisons["class"].identities[NEW.name] == identify(newest, lab.experiment)
+    assert list_places(group.tables["class"].attempts) == list_places([other_cell, newest])
+    assert list_places(group.tables["quota"].attempts) == [other_stage.place]
+    assert group.tables["class"].identities[NEW.name] == identify(newest, lab.experiment)
     assert list_places(selection.replaced) == [replaced.place]
-    assert selection.left_out.keys() == {"a quick run", "dirty"}
-    assert selection.left_out["dirty"] == [format_attempt(invalid)]
+    assert group_invalid(selection).keys() == {"a quick run", "dirty"}
+    assert group_invalid(selection)["dirty"] == [format_attempt(invalid)]
 
 
 @pytest.mark.parametrize("is_edited_again", [False, True])
@@ -343,8 +344,8 @@ def test_attempts_of_different_inputs_never_share_a_table(make_lab, is_edited_ag
 
 def test_a_table_names_the_inputs_that_were_edited_since(make_lab):
     measure(make_lab())
-    assert select_stored(make_lab()).groups[0].comparisons["class"].changes == ()
-    assert select_stored(make_lab(EDITED_WEB)).groups[0].comparisons["class"].changes == ("manifest/web",)
+    assert select_stored(make_lab()).groups[0].tables["class"].changes == ()
+    assert select_stored(make_lab(EDITED_WEB)).groups[0].tables["class"].changes == ("manifest/web",)
 
 
 WORKLOADS = """\
@@ -453,4 +454,4 @@ def test_only_the_newest_attempt_is_reused_and_only_if_current_and_complete(make
         measure(lab, **{"raw": CAPTURE} | changes)
     plan = make_plan(CLASS, Options())
 
-    assert [standing.is_reusable for standing in assess_plan(plan, lab)] == [is_reused]
+    assert [not standing.needs_run for standing in assess_plan(plan, lab)] == [is_reused]

@@ -66,7 +66,7 @@ def test_only_an_attempt_that_a_change_affects_gets_its_own_table(make_lab, tmp_
     if change and release == "0.2.0-c":
         assert [list_places(group.attempts) for group in groups] == [[new.place], [old.place]]
         assert f"`{change}`" in build_analyses(groups, (), lab.experiment)[1].describe_release()
-        assert len({group.comparisons["steps"].format_inputs(group.attempts[0]) for group in groups}) == 2
+        assert len({group.tables["steps"].format_inputs(group.attempts[0]) for group in groups}) == 2
     else:
         assert [list_places(group.attempts) for group in groups] == [[old.place, new.place]]
 
@@ -104,7 +104,7 @@ def test_an_unknown_setting_does_not_keep_an_attempt_from_sharing_a_table_after_
     measure_without_settings(lab, OLD, by_name["class"], "0.2.0-d")
     measure(lab, NEW)
     (group,) = select_stored(make_lab(WEB + "[cases.added]")).groups
-    assert "manifest/added" in group.comparisons["class"].changes
+    assert "manifest/added" in group.tables["class"].changes
 
 
 def test_attempts_with_different_baselines_never_share_a_table(make_lab):

@@ -8,17 +8,17 @@ difference is no change between the versions. One from 43 s to 5 s is.
 from __future__ import annotations
 
 import bisect
-import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from statistics import median
 
-from lab.core.formatting import count, group_pairs
+from lab.core.formatting import count
 from lab.core.model import ParseError
 from lab.observe.starvation import Waits
 from lab.report.changes.wording import join_names
 from lab.report.quantities import Quantity, classify_change
+from lab.report.reruns import plan_reruns
 from lab.results.reading import Reading
 from lab.stages.common.declarations import Rule
 
@@ -115,22 +115,4 @@ def describe(quantities: Sequence[Quantity]) -> str:
 
 def format_commands(attempts: Iterable[Reading], location: Sequence[str]) -> list[str]:
     """Return the commands that measure attempts again, one node at a time. ``location`` selects the experiment."""
-    commands = []
-    by_kind = group_pairs(((_get_provider(attempt), attempt.cell.distro), attempt) for attempt in attempts)
-    for (provider, distro), group in by_kind.items():
-        cells = dict.fromkeys(attempt.cell for attempt in group)
-        selection = ["--provider", provider]
-        if distro != "upstream":
-            selection += ["--distro", distro]
-        if versions := [cell.version for cell in cells if not cell.changes]:
-            selection += ["--versions", ",".join(versions)]
-        for cell in cells:
-            if cell.changes:
-                selection += ["--gate-leg", cell.leg]
-        commands.append(format_command([*location, *selection], [attempt.stage for attempt in group]))
-    return commands
-
-
-def format_command(arguments: Sequence[str], stages: Iterable[str]) -> str:
-    """Return the `lab run` that measures some stages on one node at a time."""
-    return shlex.join(["lab", "run", *arguments, "--stages", ",".join(dict.fromkeys(stages)), "--parallel", "1"])
+    return [rerun.format_command("--parallel", "1", location=location) for rerun in plan_reruns(attempts)]

@@ -104,12 +104,11 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
 
     It is current if there are none, unless its identity has an ``experiment_error``.
     """
-    return compare_with_today(attempt, experiment).inputs
+    return compare_with_today(attempt, identify(attempt, experiment), experiment).inputs
 
 
-def compare_with_today(attempt: Attempt, experiment: Experiment) -> IdentityDifference:
+def compare_with_today(attempt: Attempt, identity: Identity, experiment: Experiment) -> IdentityDifference:
     """Compare an attempt with what its command would measure today, on the same machine."""
-    identity = identify(attempt, experiment)
     if identity.experiment_error:
         return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs
@@ -126,6 +125,11 @@ def compare_with_today(attempt: Attempt, experiment: Experiment) -> IdentityDiff
 def _describe_node(node: NodeSettings) -> dict[str, str | None]:
     options = NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib)
     return options.describe_size()
+
+
+def has_upgrade_path(attempt: Attempt) -> bool:
+    """Return whether ``--path`` generated an attempt's steps, so that only that flag measures it again."""
+    return attempt.stage == "steps" and bool(upgrade_path.recover_path(recorded.read_steps(attempt), attempt.cell))
 
 
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:

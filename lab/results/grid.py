@@ -1,0 +1,238 @@
+"""The grid of kind of node, cell and stage. The plan, ``--missing``, each ending and the summary read it.
+
+:func:`build_grid` takes what the experiment asks for and all attempts, so a gap is an entry too. For example, a user
+interrupts a local run of ``class`` and ``cpu``, and then measures ``class`` of one version on a droplet:
+
+========  =======  =======  =========
+Node      Cell     class    cpu
+========  =======  =======  =========
+local     v1.36.5  CURRENT  MISSING
+local     v1.37.1  CURRENT  CURRENT
+droplet   v1.37.1  CURRENT  ELSEWHERE
+========  =======  =======  =========
+
+Only the MISSING entry needs a run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Generic, cast
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell
+from lab.core.version import Version
+from lab.experiment import Experiment
+from lab.results.choice import (
+    Candidate,
+    Facts,
+    Stored,
+    choose,
+    get_choice_key,
+    get_facts,
+    get_position,
+    list_samples,
+    rank,
+)
+from lab.results.identity.compare import Identity, compare
+from lab.results.identity.stored import has_upgrade_path
+from lab.results.reading import Reading
+from lab.results.standing import Standing, State, assess
+from lab.results.tables import Group, form_groups
+from lab.stages import by_name, list_default_names
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResultGrid(Generic[Stored]):
+    """Every attempt is ``chosen``, ``replaced``, ``set_aside``, ``invalid`` or ``unknown``.
+
+    ``stages`` are those of the experiment, or None if its files cannot be read.
+    """
+
+    experiment: Experiment
+    stages: Sequence[str] | None
+    read: Callable[[Stored], Reading]
+    """Judging is slow, so it waits until somebody asks for a standing."""
+    candidates: Mapping[tuple[Facts, str, Cell], Sequence[Candidate[Stored]]]
+    """The valid attempts of each entry, in the order of :func:`rank`."""
+    winners: Sequence[Candidate[Stored]]
+    mixed: Sequence[Sequence[Candidate[Stored]]]
+    """The user's winners of each stage and kind of node whose inputs differ. Reports refuse them."""
+    replaced: tuple[Stored, ...]
+    set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
+    """Attempts of the reference, with the inputs in which they differ from the user's."""
+    invalid: tuple[Stored, ...]
+    unknown: tuple[Stored, ...]
+    """Attempts of stages that this release does not have."""
+
+    @property
+    def chosen(self) -> tuple[Stored, ...]:
+        """The attempt of each entry that has one, in the order of :func:`rank`."""
+        return tuple(winner.attempt for winner in self.winners)
+
+    @property
+    def trials(self) -> list[Stored]:
+        """The user's attempts that fit today's files, but have other flags than the chosen ones."""
+        trials = []
+        for winner in self.winners:
+            for sample in list_samples(self.candidates[winner.key]):
+                if not sample.changes and not winner.changes and sample.flags != winner.flags:
+                    trials.append(sample.attempt)
+        return trials
+
+    @cached_property
+    def _measured(self) -> list[Standing]:
+        standings = [assess(self.read(winner.attempt), winner.identity, winner.difference) for winner in self.winners]
+        return [
+            replace(standing, state=State.REMOVED, needs_run=False) if self._is_removed(winner.attempt) else standing
+            for winner, standing in zip(self.winners, standings, strict=True)
+        ]
+
+    def _is_removed(self, attempt: Stored) -> bool:
+        return self.stages is not None and attempt.stage not in self.stages and not has_upgrade_path(attempt)
+
+    @property
+    def removed_stages(self) -> list[str]:
+        """The stages that the user has measured, and that the experiment does not have."""
+        attempts = [newest.attempt for newest, *_ in self.candidates.values() if not newest.attempt.is_reference]
+        return sorted({attempt.stage for attempt in attempts if self._is_removed(attempt)})
+
+    @cached_property
+    def groups(self) -> tuple[Group, ...]:
+        """The tables of the kinds of node that are not mixed, in the order of the reports."""
+        refused = {get_facts(table[0].attempt) for table in self.mixed}
+        return form_groups([standing for standing in self._measured if standing.kind not in refused])
+
+    @property
+    def attempts(self) -> list[Reading]:
+        """The attempts in the tables."""
+        return [attempt for group in self.groups for attempt in group.attempts]
+
+    @cached_property
+    def standings(self) -> list[Standing]:
+        """The user's entries. What several kinds of node lack needs a run on only the first of them."""
+        user_groups = [group for group in self.groups if not group.is_reference]
+        measured = [standing for group in user_groups for standing in group.standings]
+        covered = {_get_question(standing) for standing in measured if not standing.needs_run}
+        standings = []
+        for standing in measured:
+            is_spare = _get_question(standing) in covered and standing.kind != measured[0].kind
+            standings.append(replace(standing, needs_run=False) if is_spare else standing)
+            covered.add(_get_question(standing))
+        for gap in self._list_gaps(user_groups):
+            is_elsewhere = _get_question(gap) in covered
+            standings.append(replace(gap, state=State.ELSEWHERE, needs_run=False) if is_elsewhere else gap)
+            covered.add(_get_question(gap))
+        return standings
+
+    def _list_gaps(self, groups: Sequence[Group]) -> list[Standing]:
+        attempts = [attempt for group in groups for attempt in group.attempts]
+        stored = {(get_facts(attempt), attempt.cell, attempt.stage) for attempt in attempts}
+        columns = [(get_facts(attempt), attempt.cell) for attempt in attempts if not has_upgrade_path(attempt)]
+        gaps = []
+        for kind, cell in dict.fromkeys(columns):
+            absent = [stage for stage in self.stages or () if (kind, cell, stage) not in stored]
+            gaps += [Standing(kind=kind, cell=cell, stage=stage) for stage in absent]
+        return gaps
+
+    def look_up(
+        self, cell: Cell, stage: str, plan: Callable[[], Identity], *, with_reference: bool = False
+    ) -> Standing:
+        """Return the entry that a run would fill, with the attempt that has its flags if there is one.
+
+        ``plan`` returns what the run would measure, for which it may have to ask the provider.
+        """
+        winners = [winner for winner in self.winners if winner.key[1:] == (stage, cell)]
+        winners = [winner for winner in winners if with_reference or not winner.attempt.is_reference]
+        samples = []
+        for winner in winners:
+            planned = plan()
+            if not compare(winner.identity, planned).environment:
+                samples += list_samples(self.candidates[winner.key]) or [winner]
+        if not samples:
+            return Standing(cell=cell, stage=stage)
+        best = min(samples, key=lambda sample: bool(compare(sample.identity, planned).inputs))
+        return assess(self.read(best.attempt), best.identity, compare(best.identity, planned))
+
+    def find_previous(self, attempt: Stored) -> Stored | None:
+        """Return the user's newest attempt of the same entry before this one."""
+        candidates = self.candidates.get(get_choice_key(attempt), ())
+        earlier = (other.attempt for other in candidates if rank(other.attempt) > rank(attempt))
+        return next((other for other in earlier if not other.is_reference), None)
+
+
+def _get_question(standing: Standing) -> tuple[object, ...]:
+    """Return what the entries of several kinds of node have in common: v1.37.1+k3s1 is v1.37.1."""
+    return Version.parse(standing.cell.version).plain, standing.cell.changes, standing.stage
+
+
+def build_grid(
+    attempts: Iterable[Stored],
+    experiment: Experiment,
+    claimed: Sequence[str] = (),
+    read: Callable[[Stored], Reading] = lambda attempt: cast(Reading, attempt),
+) -> ResultGrid[Stored]:
+    """Sort attempts into the grid. ``claimed`` are the stages of the claims; readings need no ``read``."""
+    ranked = sorted(attempts, key=rank)
+    known = [attempt for attempt in ranked if attempt.stage in by_name]
+    valid = [Candidate(attempt, experiment) for attempt in known if attempt.is_counted and not attempt.quick]
+    candidates = group_pairs((candidate.key, candidate) for candidate in valid)
+    stages = _list_stages(experiment, claimed)
+    winners: list[Candidate[Stored]] = []
+    mixed = []
+    for (_, stage), cells in group_pairs((key[:2], of_cell) for key, of_cell in candidates.items()).items():
+        table, is_mixed = choose(cells)
+        is_removed = stages is not None and stage not in stages
+        if is_mixed and is_removed and all(candidate.changes for candidate in table):
+            # No run could end this refusal.
+            continue
+        winners += table
+        if is_mixed:
+            mixed.append(sorted(table, key=lambda candidate: get_position(candidate.attempt)))
+    set_aside = {}
+    for first, *_ in candidates.values():
+        if not first.attempt.is_reference:
+            continue
+        if inputs := _list_other_inputs(first, winners):
+            set_aside[first] = inputs
+        else:
+            winners.append(first)
+    placed = {*winners, *set_aside}
+    return ResultGrid(
+        experiment=experiment,
+        stages=stages,
+        read=read,
+        candidates=candidates,
+        winners=sorted(winners, key=lambda winner: rank(winner.attempt)),
+        mixed=mixed,
+        replaced=tuple(candidate.attempt for candidate in valid if candidate not in placed),
+        set_aside=tuple((candidate.attempt, inputs) for candidate, inputs in set_aside.items()),
+        invalid=tuple(attempt for attempt in known if attempt.quick or not attempt.is_counted),
+        unknown=tuple(attempt for attempt in ranked if attempt.stage not in by_name),
+    )
+
+
+def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | None:
+    if experiment.load_error:
+        return None
+    names = set(list_default_names(experiment, claimed))
+    if not experiment.steps:
+        # Only --path can run that stage.
+        names.discard("steps")
+    return [name for name in by_name if name in names]
+
+
+def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
+    """Return the inputs in which an attempt differs from the others of its stage and kind of node.
+
+    Once the user has results, the reference must also fit the experiment's files.
+    """
+    inputs: list[str] = []
+    if any(not winner.attempt.is_reference for winner in winners):
+        inputs += reference.changes
+    for winner in winners:
+        if winner.key[:2] == reference.key[:2]:
+            inputs += reference.compare(winner)
+    return tuple(dict.fromkeys(inputs))

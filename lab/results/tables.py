@@ -1,0 +1,236 @@
+"""Arrange the attempts of the grid in tables, in the order of the reports.
+
+:class:`StageTable` enforces that a table holds attempts of one stage, stamp and node setup. The user's attempts
+and the reference form separate groups, so no headline, count or range of values draws on both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import chain, zip_longest
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, ResultsError
+from lab.experiment import Experiment
+from lab.results.choice import (
+    Candidate,
+    Facts,
+    get_facts,
+    get_sort_key,
+    rank,
+)
+from lab.results.identity import node_setup
+from lab.results.identity.compare import Identity
+from lab.results.identity.revisions import RevisionChange, mark_changes
+from lab.results.reading import Reading
+from lab.results.standing import Standing, State, assess
+from lab.results.store import Attempt
+
+
+@dataclass(frozen=True, kw_only=True)
+class StageTable:
+    """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
+
+    standings: tuple[Standing, ...]
+
+    @cached_property
+    def attempts(self) -> tuple[Reading, ...]:
+        """The attempt of each column."""
+        return tuple(standing.attempt for standing in self.standings if standing.attempt)
+
+    @cached_property
+    def identities(self) -> Mapping[str, Identity]:
+        """Their identities by cell name."""
+        return {standing.cell.name: standing.identity for standing in self.standings if standing.identity}
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether the experiment does not have its stage."""
+        return self.standings[0].state is State.REMOVED
+
+    def __post_init__(self) -> None:
+        keys = {_get_table_key(identity) for identity in self.identities.values()}
+        settings = {(attempt.stage, get_facts(attempt)) for attempt in self.attempts}
+        if len(keys) > 1 or len(settings) > 1:
+            raise ResultsError("a table cannot mix stages, inputs or environments")
+        cells = {attempt.cell.name for attempt in self.attempts}
+        if len(cells) < len(self.attempts):
+            raise ResultsError(f"stage {self.stage}: a table allows only one attempt per cell")
+
+    @property
+    def stage(self) -> str:
+        """Name of the stage."""
+        return self.attempts[0].stage
+
+    @property
+    def changes(self) -> tuple[str, ...]:
+        """The inputs that were edited since the measurement."""
+        return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
+
+    @property
+    def missed_changes(self) -> tuple[RevisionChange, ...]:
+        """The changes in the lab since these attempts that would have affected them."""
+        return self.identities[self.attempts[0].cell.name].missed_changes
+
+    @property
+    def setup(self) -> node_setup.NodeSetup:
+        """What the lab supplied to the nodes of these attempts."""
+        return self.identities[self.attempts[0].cell.name].setup
+
+    @property
+    def experiment_error(self) -> str:
+        """Why it is unknown whether these attempts are current, or an empty string."""
+        for identity in self.identities.values():
+            if identity.experiment_error:
+                return identity.experiment_error
+        return ""
+
+    @property
+    def key(self) -> tuple[str, Facts]:
+        """What tables of one stage and environment have in common if their columns may stand side by side."""
+        return _get_table_key(self.identities[self.attempts[0].cell.name])
+
+    @property
+    def inputs(self) -> str:
+        """A short digest of the stamp that its attempts share."""
+        return self.format_inputs(self.attempts[0])
+
+    def format_inputs(self, attempt: Attempt) -> str:
+        """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
+        return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Group:
+    """Results of one environment, which ``facts`` defines: either the user's or the reference.
+
+    ``main_tables`` is set for those that are apart only because of the lab: its release, or what it supplied. It holds
+    the tables from which they are apart, by stage.
+    """
+
+    facts: Mapping[str, str]
+    tables: Mapping[str, StageTable]
+    main_tables: Mapping[str, StageTable] = field(default_factory=dict)
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether these results came with the lab."""
+        return any(attempt.is_reference for attempt in self.attempts)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether it has results of the experiment's files as they are now."""
+        return not all(table.changes for table in self.tables.values())
+
+    @property
+    def origin(self) -> tuple[Facts, bool]:
+        """The environment and the owner, which a group shares with those that it supersedes."""
+        return tuple(self.facts.items()), self.is_reference
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether the environment has other tables of the same stages, which come first."""
+        return bool(self.main_tables)
+
+    @property
+    def is_of_other_release(self) -> bool:
+        """Whether a table differs from the main one in what the stage does."""
+        for stage, table in self.tables.items():
+            main = self.main_tables[stage]
+            if table.inputs != main.inputs:
+                return True
+        return False
+
+    def describe_other_setup(self) -> list[str]:
+        """Describe how the nodes differed from those of the main tables."""
+        texts = []
+        for stage, table in self.tables.items():
+            main = self.main_tables[stage]
+            texts += node_setup.explain_differences(table.setup, main.setup)
+        return list(dict.fromkeys(texts))
+
+    @property
+    def attempts(self) -> list[Reading]:
+        """The attempts of all stages."""
+        attempts: list[Reading] = []
+        for table in self.tables.values():
+            attempts.extend(table.attempts)
+        return attempts
+
+    @property
+    def standings(self) -> list[Standing]:
+        """The entries of all stages."""
+        return [standing for table in self.tables.values() for standing in table.standings]
+
+    @property
+    def cells(self) -> list[Cell]:
+        """The cells, sorted by version."""
+        by_name = {attempt.cell.name: attempt.cell for attempt in self.attempts}
+        return sorted(by_name.values(), key=get_sort_key)
+
+
+def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
+    """Return the tables of one run, whether or not its attempts count."""
+    candidates = [Candidate(attempt, experiment) for attempt in sorted(attempts, key=rank)]
+    return form_groups([assess(entry.attempt, entry.identity, entry.difference) for entry in candidates])
+
+
+def form_groups(standings: Sequence[Standing]) -> tuple[Group, ...]:
+    """Arrange ranked standings: the user's first, and of those the kind of node with the most current results."""
+    pairs = [((standing.kind, standing.attempt.is_reference), standing) for standing in standings if standing.attempt]
+    origins = []
+    for (facts, _), members in group_pairs(pairs).items():
+        members.sort(key=lambda standing: (get_sort_key(standing.cell), standing.stage))
+        by_stage = group_pairs((standing.stage, standing) for standing in members)
+        origins.append(_form_origin(facts, [_split_by_release(of_stage) for of_stage in by_stage.values()]))
+    origins.sort(key=lambda groups: (groups[0].is_reference, -_count_current(groups), not groups[0].is_current))
+    return tuple(chain.from_iterable(origins))
+
+
+def _count_current(groups: Sequence[Group]) -> int:
+    states = [standing.state for group in groups for standing in group.standings]
+    return states.count(State.CURRENT) + states.count(State.OTHER_RELEASE)
+
+
+def _split_by_release(standings: Sequence[Standing]) -> list[StageTable]:
+    """Return the tables of one stage: the newest first, but those of other releases last."""
+    by_key = group_pairs((_get_table_key(standing.identity), standing) for standing in standings if standing.identity)
+    return sorted((StageTable(standings=tuple(members)) for members in by_key.values()), key=_rank_table)
+
+
+def _rank_table(table: StageTable) -> tuple[object, ...]:
+    is_of_other_release = any(standing.has_other_release for standing in table.standings)
+    return bool(table.missed_changes), is_of_other_release, min(map(rank, table.attempts))
+
+
+def _get_table_key(identity: Identity) -> tuple[str, Facts]:
+    return identity.stamp.digest, tuple(sorted(identity.setup.items()))
+
+
+def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
+    """Return a group with the first table of every stage, followed by groups with their other tables."""
+    groups: list[Group] = []
+    for tables in zip_longest(*stages):
+        by_stage = {table.stage: table for table in tables if table}
+        main_tables = groups[0].tables if groups else {}
+        groups.append(Group(facts=dict(facts), tables=by_stage, main_tables=main_tables))
+    return groups
+
+
+def format_facts(facts: Mapping[str, str]) -> str:
+    """Return a text that identifies an environment, such as ``engine=kvm provider=local``."""
+    return " ".join(f"{name}={value}" for name, value in sorted(facts.items()))
+
+
+def name_kind(facts: Mapping[str, str]) -> str:
+    """Name a kind of node: ``local nodes (user-mode, 2 CPUs, 4096 MiB)``."""
+    parts = []
+    if engine := facts.get("engine"):
+        parts.append(engine)
+    if cpus := facts.get("vcpus"):
+        parts.append("1 CPU" if cpus == "1" else f"{cpus} CPUs")
+    if memory := facts.get("memory_class"):
+        parts.append(memory)
+    return f"{facts.get('provider', 'unknown')} nodes ({', '.join(parts)})"
