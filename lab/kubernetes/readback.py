@@ -113,6 +113,7 @@ def _collect_shown(node: Node, facts: NodeFacts, binaries: Binaries) -> dict[str
         "cpu_model": facts.cpu_model,
         "containerd": facts.containerd,
         "runc": facts.runc,
+        "size": node.facts.get("size", ""),
         "image": node.facts.get("image", ""),
         "kubelet": facts.kubelet,
         "kubelet_sha256": facts.kubelet_sha256,

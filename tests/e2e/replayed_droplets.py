@@ -44,6 +44,9 @@ def install(self, node, cell, kubelet, **options):
     raw = stored.raw()
     facts = {"provider": node.provider, "engine": node.facts["engine"], "control_plane": "in the k3s process"}
     shown = {"kernel": "6.8.0-71-generic", "cpu_model": "DO-Regular", "image": node.facts["image"], "k3s": cell.version}
+    facts["vcpus"] = node.facts["vcpus"]
+    facts["memory_class"] = f"{node.facts['memory_mib']} MiB"
+    shown["size"] = node.facts["size"]
     return Cluster(
         node=node,
         cell=cell,

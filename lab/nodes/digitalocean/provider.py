@@ -34,7 +34,15 @@ from lab.nodes import folders, names
 from lab.nodes.contract import MachineSize, Node, NodeOptions, NodeRecord
 from lab.nodes.digitalocean import firewall
 from lab.nodes.digitalocean.first_boot import finish_boot, user_data
-from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog, suggest_size
+from lab.nodes.digitalocean.sizes import (
+    ARTICLE_SIZE,
+    DEDICATED_SIZE,
+    DEFAULT_SIZES,
+    TIER_ADVICE,
+    Catalog,
+    identify_size,
+    suggest_size,
+)
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
 from lab.nodes.preflight import Check
@@ -76,7 +84,7 @@ class DropletProvider(folders.FolderProvider):
     default_condition = "a DigitalOcean token is set"
     is_rented = True
     last_rental = Rental(RentalState.NOT_CREATED)
-    steal_remedy = "the droplet shares its CPUs, so measure again on dedicated ones, such as `--size g-2vcpu-8gb`"
+    steal_remedy = f"the droplet shares its CPUs, so measure again on dedicated ones, such as `--size {DEDICATED_SIZE}`"
 
     @classmethod
     def is_default(cls) -> bool:
@@ -87,6 +95,14 @@ class DropletProvider(folders.FolderProvider):
     def suggest_memory(cls, memory_gib: int) -> str:
         """See :class:`lab.nodes.contract.Provider`."""
         return f"Use {suggest_size(memory_gib * 1024)}"
+
+    @classmethod
+    def select_same_kind(cls, facts: Mapping[str, str]) -> dict[str, str]:
+        """See :class:`lab.nodes.contract.Provider`."""
+        slug = identify_size(facts)
+        if slug == ARTICLE_SIZE:
+            return {}
+        return {"size": slug or "SIZE"}
 
     def _build_client(self, **options: Any) -> Client:
         token = _read_token()
@@ -263,6 +279,7 @@ class DropletProvider(folders.FolderProvider):
             "engine": _detect_engine(host),
             "vcpus": str(size["vcpus"]),
             "memory_mib": str(size["memory"]),
+            "size": size["slug"],
             "image": self._options.image,
         }
         return Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.model import JSON, UsageError
@@ -14,6 +14,13 @@ LARGER_SIZE = "s-4vcpu-8gb"
 LARGER_SIZE_MIB = 8192
 DEFAULT_SIZES = (ARTICLE_SIZE, LARGER_SIZE)
 """The article's size, and a larger one for experiments that need it. A new account may create both."""
+DEDICATED_SIZE = "g-2vcpu-8gb"
+ADVISED_SIZES = {
+    ("2", "4096 MiB"): ARTICLE_SIZE,
+    ("4", "8192 MiB"): LARGER_SIZE,
+    ("2", "8192 MiB"): DEDICATED_SIZE,
+}
+"""By the facts ``vcpus`` and ``memory_class``, for the attempts of releases that did not record the size."""
 TIER_ADVICE = f"a new account may be limited to Basic sizes up to `--size {LARGER_SIZE}`"
 
 
@@ -22,6 +29,12 @@ def suggest_size(memory_mib: int) -> str:
     if memory_mib <= LARGER_SIZE_MIB:
         return f"`--size {LARGER_SIZE}`"
     return f"a `--size` with at least {memory_mib} MiB of memory"
+
+
+def identify_size(facts: Mapping[str, str]) -> str | None:
+    """Return the size that gives a droplet with the facts of a stored attempt, or None if it is unknown."""
+    capacity = (facts.get("vcpus", ""), facts.get("memory_class", ""))
+    return facts.get("size") or ADVISED_SIZES.get(capacity)
 
 
 @dataclass(frozen=True, slots=True)
