@@ -62,7 +62,13 @@ def test_a_droplet_is_firewalled_before_creation_and_deleted_afterwards(tmp_path
     provider.require_ready()
     assert str(provider.hourly_price()) == "0.03571"
     with open_node(provider) as node:
-        assert node.facts == {"engine": "kvm", "vcpus": "2", "memory_mib": "4096", "image": "ubuntu-24-04-x64"}
+        assert node.facts == {
+            "engine": "kvm",
+            "size": "s-2vcpu-4gb",
+            "vcpus": "2",
+            "memory_mib": "4096",
+            "image": "ubuntu-24-04-x64",
+        }
         assert node.host.address.host == "203.0.113.7"
         assert [record.id for record in provider.list_nodes()] == [node.id]
         assert provider.ssh_argv(node.id)[-1] == "root@203.0.113.7"
