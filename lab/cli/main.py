@@ -55,10 +55,10 @@ COMMANDS = {
     "Nodes": {
         "doctor": ("doctor:doctor", "Check the prerequisites of `lab run`, and suggest fixes."),
         "fetch": ("fetch:fetch", "Download what later runs need to work offline."),
-        "nodes": ("nodes:nodes", "List running nodes and when they expire."),
+        "nodes": ("nodes:nodes", "List running nodes and their state."),
         "ssh": ("nodes:ssh", "Open a shell or run a command on a node."),
         "down": ("nodes:down", "Delete nodes."),
-        "gc": ("nodes:gc", "Delete expired nodes and those left by crashed runs."),
+        "gc": ("nodes:gc", "Delete the nodes that earlier runs left."),
     },
 }
 """Subcommands by help heading: ``module:function`` in this package, and a line for the list, which imports none."""

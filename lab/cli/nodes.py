@@ -54,7 +54,7 @@ def _report_errors(errors: list[LabError]) -> int:
 
 
 def nodes(as_json: console.JsonOption = False) -> int:
-    """List running nodes, when they expire, and their kubeconfig."""
+    """List running nodes, their state, and their kubeconfig."""
     records, errors = _list_nodes()
     code = _report_errors(errors)
     if as_json:
@@ -103,7 +103,7 @@ def down(names: Annotated[list[str], typer.Argument(metavar="NODE…", help="Nam
 def gc(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be deleted.")] = False,
 ) -> int:
-    """Delete expired nodes and those left by crashed runs, locally and in the cloud."""
+    """Delete nodes left by crashed runs or kept beyond their time, locally and in the cloud."""
     records, errors = _list_nodes()
     removed = []
     for provider, record in records:

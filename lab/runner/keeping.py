@@ -120,7 +120,7 @@ def describe_price(lab: Lab) -> str:
     price = lab.provider.hourly_price()
     if not price:
         return ""
-    return f"It costs ${price:.3f} an hour until you delete it, even after it expires."
+    return f"It costs ${price:.3f} an hour until you delete it."
 
 
 def _describe_namespaces(lab: Lab) -> str:

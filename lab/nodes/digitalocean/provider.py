@@ -152,8 +152,37 @@ class DropletProvider(folders.FolderProvider):
         return MachineSize(vcpus=size["vcpus"], memory_mib=size["memory"], disk_mib=size["disk"] * 1024)
 
     def list_warnings(self) -> list[str]:
-        """See :meth:`lab.nodes.digitalocean.sizes.Catalog.list_warnings`."""
-        return self._catalog.list_warnings(self._options.size)
+        """Warn about another size than the article's, and about droplets that earlier runs left."""
+        warnings = self._catalog.list_warnings(self._options.size)
+        try:
+            warnings += self._describe_leftovers()
+        except LabError as error:
+            warnings.append(f"cannot tell whether an earlier run left a droplet: {error}")
+        return warnings
+
+    def _describe_leftovers(self) -> list[str]:
+        from lab.nodes.digitalocean.resources import DROPLET, iter_resources
+
+        warnings = []
+        for droplet in iter_resources(self._build_preflight_client(), DROPLET):
+            cloud_name = names.parse(droplet["name"])
+            if cloud_name and self._is_left_over(cloud_name):
+                price = droplet["size"]["price_hourly"]
+                warnings.append(
+                    f"an earlier run left the droplet {cloud_name.node_id}, "
+                    f"which costs ${price:.3f} an hour until you delete it: run `lab gc`"
+                )
+        return warnings
+
+    def _is_left_over(self, cloud_name: CloudName) -> bool:
+        """Report whether a node's time is up, or its run on this machine died."""
+        if cloud_name.expires_s < time.time():
+            return True
+        try:
+            return self._describe(self._folders / cloud_name.node_id).is_left_over
+        except FileNotFoundError:
+            # Another machine created it, or its run has just deleted it.
+            return False
 
     def _build_preflight_client(self) -> Client:
         return self._build_client(timeout_s=PREFLIGHT_S, retries=1)
@@ -265,7 +294,7 @@ class DropletProvider(folders.FolderProvider):
         firewall_id = resources.create(FIREWALL, tags=[resources.name], **firewall.build_rules(allowed))
         self._progress(
             f"creating droplet {resources.name} ({size['slug']}, {self._options.region}, "
-            f"${size['price_hourly']:.3f} an hour), expires {cloud_name.expiry}"
+            f"${size['price_hourly']:.3f} an hour until it is deleted)"
         )
         droplet_id = self._create_droplet(resources, size["slug"], key_id, host_key)
         ip = _wait_for_address(resources, droplet_id)
@@ -345,15 +374,14 @@ class DropletProvider(folders.FolderProvider):
             yield from iter_resources(client, kind)
 
     def list_nodes(self) -> list[NodeRecord]:
-        """List the lab's nodes in the account. Those that expired, or whose local run died, are left over."""
-        local = super().list_nodes()
+        """List the lab's nodes in the account."""
         if not _read_token():
+            local = super().list_nodes()
             return [replace(record, state="created from here; DIGITALOCEAN_TOKEN is not set") for record in local]
-        abandoned = {record.id for record in local if record.is_left_over}
         records = []
         for cloud_name in sorted(set(self._find_names())):
-            is_left_over = cloud_name.expires_s < time.time() or cloud_name.node_id in abandoned
-            state = folders.LEFT_OVER if is_left_over else f"expires {cloud_name.expiry}"
+            is_left_over = self._is_left_over(cloud_name)
+            state = folders.LEFT_OVER if is_left_over else f"billed; lab gc skips it until {cloud_name.expiry}"
             records.append(
                 NodeRecord(id=cloud_name.node_id, provider=self.name, state=state, is_left_over=is_left_over)
             )
