@@ -163,9 +163,8 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
         if loads.is_default(experiment, name, cpus):
             continue
         digest = sha256_text(experiment.render(name, **loads.choose_load(experiment, name)))
-        default = sha256_text(experiment.render(name, busy=loads.choose_default(experiment, name)))
         stored = attempt.stamp.inputs.get(f"manifest/{name}")
-        if may_have_same_sources(attempt, experiment) or stored in (digest, default):
+        if may_have_same_sources(attempt, experiment) or stored == digest:
             return True
     return False
 

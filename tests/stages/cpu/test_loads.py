@@ -8,7 +8,7 @@ import pytest
 from lab.core.model import EXIT_OK
 from lab.experiment import Experiment
 from lab.experiment.loads import SPIN
-from lab.results.identity.revisions import CURRENT
+from lab.results.identity.revisions import CURRENT, WRITTEN_LOADS, list_missed_changes
 from lab.results.store import Store
 from lab.stages.cpu.loads import Demand, describe_demand
 from lab.stages.cpu.stage import STAGE
@@ -69,3 +69,12 @@ def test_an_attempt_whose_load_was_replaced_says_so_and_shares_no_table(clone, c
     stamp = replace(new.stamp, inputs=new.stamp.inputs | STAGE.hash_inputs(experiment))
     store.adopt(replace(new, stamp=stamp, extra=extra | {"revision": CURRENT}, is_reference=False), "new")
     assert "separate tables" in lab(capfd, "summary", code=EXIT_OK)
+
+
+def test_a_load_that_was_edited_later_is_not_blamed_on_a_release(clone):  # noqa: F811
+    edit(clone / "manifests/cases.toml", "busy = 1", "busy = 2")
+    experiment = Experiment.load(clone)
+    attempt, *_ = Store(experiment.results).attempts(stage="cpu")
+    earlier = replace(attempt, extra=attempt.extra | {"revision": WRITTEN_LOADS - 1})
+
+    assert "loads" not in [change.name for change in list_missed_changes(earlier, experiment)]
