@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
+from pathlib import Path
 
-from lab.claims.language import Claim, applies, parse_claims
+from lab.claims.language import Claim, applies
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell
 from lab.core.texts import read_text
@@ -80,5 +82,6 @@ def _is_bundled(claim: Claim, name: str) -> bool:
 
 @cache
 def _read_bundled_claims() -> tuple[Claim, ...]:
-    text = read_text(BUNDLED / "CLAIM.md")
-    return tuple(parse_claims(text, on_error=lambda error: None))
+    """Return the claims as they were released, because the bundled CLAIM.md of a clone is the user's to edit."""
+    text = read_text(Path(__file__).with_name("article_claims.toml"))
+    return tuple(Claim(id=name, title=name, line=0, **table) for name, table in tomllib.loads(text).items())
