@@ -47,6 +47,7 @@ from lab.experiment.schema import (
 from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
+from lab.experiment.template_loader import SnapshotLoader
 from lab.experiment.unread import WHAT_IS_READ, describe_unread
 from lab.experiment.variables import list_variables, render_template
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
@@ -486,8 +487,9 @@ def _check_case_names(stage: str, settings: StageSettings, cases: Mapping[str, C
 
 
 def _load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
-    loader = jinja2.FileSystemLoader([folder / "manifests", TEMPLATES])
+    loader = SnapshotLoader([folder / "manifests", TEMPLATES])
     templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
+    loader.read_ahead(templates)
     templates.filters["flow"] = _format_flow
     templates.globals.update(defaults)
     return templates

@@ -1,0 +1,34 @@
+"""A template that is saved during a run does not change that run."""
+
+import pickle
+import shutil
+
+import pytest
+
+from lab.experiment import Experiment
+from tests.conftest import ROOT
+
+
+def render_all(experiment):
+    return {name: experiment.render(name, busy=3) for name in experiment.cases}
+
+
+@pytest.mark.parametrize("is_spawned", [False, True])
+def test_only_the_next_load_sees_an_edit(tmp_path, is_spawned):
+    shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
+    before = render_all(Experiment.load(tmp_path))
+    experiment = Experiment.load(tmp_path)
+    for template in tmp_path.glob("manifests/*.j2"):
+        template.write_text(template.read_text() + "# edited\n")
+    if is_spawned:
+        experiment = pickle.loads(pickle.dumps(experiment))
+
+    assert render_all(experiment) == before
+    assert render_all(Experiment.load(tmp_path)) != before
+
+
+def test_an_unused_template_need_not_be_readable(tmp_path):
+    shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
+    (tmp_path / "manifests/draft.j2").write_bytes(b"\xff")
+
+    assert Experiment.load(tmp_path).pods
