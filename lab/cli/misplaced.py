@@ -70,6 +70,7 @@ def check_operands(line: CommandLine) -> None:
         return
     if line.name != "ssh":
         _check_dashes(line)
+        _check_single_hyphens(line)
     if line.name in ("diff", "export"):
         _check_experiment(line)
     elif line.name in _TAKE_A_FOLDER:
@@ -89,6 +90,20 @@ def _check_dashes(line: CommandLine) -> None:
             arguments[position] = _PASTED_OPTION.sub("--", operand, count=1)
     if arguments != list(line.arguments):
         raise UsageError(f"an option starts with two hyphens, and not with a dash:{_format(line.name, *arguments)}")
+
+
+def _check_single_hyphens(line: CommandLine) -> None:
+    """The value of such an option would otherwise be taken for an operand."""
+    arguments = list(line.arguments)
+    for position, argument in enumerate(line.arguments):
+        if argument == "--":
+            break
+        is_value = position > 0 and arguments[position - 1] in line.value_options
+        option = argument.partition("=")[0]
+        if not is_value and option.startswith("-") and f"-{option}" in line.value_options:
+            arguments[position] = f"-{argument}"
+    if arguments != list(line.arguments):
+        raise UsageError(f"a long option starts with two hyphens:{_format(line.name, *arguments)}")
 
 
 def _check_experiment(line: CommandLine) -> None:

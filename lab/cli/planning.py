@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
+    from lab.cli.cell_mistakes import check_gate_spelling, list_stored_versions
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
     from lab.runner.cells import apply_path, make_cells
@@ -48,11 +49,16 @@ def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Pl
         _check_path(flags, distro, experiment)
         experiment, versions, gates = apply_path(open_releases(), experiment, flags.path, versions, gates)
         stages = ["steps"]
+    if not (versions or preset.versions or legs):
+        stored = list_stored_versions(flags.results or experiment.results)
+        if stored:
+            raise UsageError(f"no version given; for those of your stored results, add --versions {','.join(stored)}")
     cells = make_cells(open_releases(), distro, ",".join(versions or preset.versions), gates, legs)
 
     size = experiment.node
     options = nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
+    check_gate_spelling(cells, lab.claims.claims)
     return _build_plan(cells, stages, flags, preset, lab), lab
 
 
