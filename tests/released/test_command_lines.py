@@ -196,6 +196,11 @@ lab try . --allow-unjudged --download
 lab scan . --download
 lab why . --download
 """
+RELEASE_0_15_0 = """\
+lab check examples --versions 1.35,1.37
+lab plan --missing
+lab run --versions v1.34.12,v1.37.1 --missing --provider local
+"""
 DOCUMENTED = (
     RELEASE_0_1_0_A
     + RELEASE_0_1_0_B
@@ -209,6 +214,7 @@ DOCUMENTED = (
     + RELEASE_0_12_0
     + RELEASE_0_13_0
     + RELEASE_0_14_0
+    + RELEASE_0_15_0
 )
 GONE = """\
 lab demo
