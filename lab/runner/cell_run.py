@@ -31,6 +31,7 @@ class CellRun:
         self.has_aborted = False
         """Whether an error ended the cell, so that its cluster may not work."""
         self.applied: dict[tuple[str, str], set[str]] = {}
+        self.admissions: dict[str, str] = {}
         self._durations_s: dict[str, float] = {}
         self._phase_start_s = time.monotonic()
 

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, TypeVar
 
 import yaml
@@ -108,6 +109,8 @@ class StageContext:
     """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
+    admissions: dict[str, str] = field(default_factory=dict)
+    """The record of each pod's last admission. The stages of a node share it, because they can share the pod."""
     policy_substitutions: policies.Substitutions = field(default_factory=dict)
     """By pod, once the objects of the stage are applied."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
@@ -210,6 +213,9 @@ class StageContext:
         stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
         self.delete_pods(stale)
         missing = [name for name in cases if name in stale or name not in existing]
+        for name in cases:
+            if name not in missing and name in self.admissions and self.experiment.merges_namespaces:
+                self._save_admission(name, self.admissions[name])
         failures = {}
         for name in quota_trial.sort_by_turn(missing, self.experiment):
             if name not in self.admitted and (reason := self._explain_refusal(name, changes)):
@@ -312,14 +318,18 @@ class StageContext:
             pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
         if self.params.get(VOLUME_STATS.id):
             pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
-        file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
         pod = replace(pod, changes=pod.changes | self.policy_substitutions.get(name, {}))
         rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
-        response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text), rejection)
+        response = admission.check(self.kubectl, pod, case, partial(self._save_admission, name), rejection)
         for warning in list_warnings(response.stderr):
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None
+
+    def _save_admission(self, name: str, record: str) -> None:
+        """The warnings beside a verdict derive from this record."""
+        self.admissions[name] = record
+        self.save(self._name_next_file(admission.ADMISSION_PREFIX), record)
 
     def record_static_pod(self, name: str) -> None:
         """Save what the lab changes in a static pod, if it comes from a manifest."""
