@@ -70,7 +70,7 @@ def _describe_trials(grid: ResultGrid[Stored]) -> list[str]:
     for sampling, attempts in group_pairs((tuple(read_sampling(trial).items()), trial) for trial in trials).items():
         flags = " ".join(f"{flag} {value}" for flag, value in sampling if value != "alternate")
         places = dict.fromkeys((attempt.cell, attempt.stage) for attempt in attempts)
-        lines += describe_stages(f"In no table, because it ran with {flags} on", places)
+        lines += describe_stages(f"In no table, as measured with {flags} on", places)
     return lines
 
 

@@ -46,7 +46,8 @@ def list_sentences(analysis: Analysis) -> list[str]:
     Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
     """
     results = _list_results(analysis)
-    if all(result.verdict is None for result in results):
+    digests = {claim.digest for finding in article.FINDINGS for claim in article.list_claims(finding)}
+    if not results or digests.isdisjoint(claim.digest for claim in analysis.claims):
         return []
     with_bug = [result for result in results if article.has_bug(result.cell)]
     with_fix = [result for result in results if article.has_fix(result.cell)]

@@ -112,13 +112,13 @@ class ResultGrid(Generic[Stored]):
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """The user's entries. What several kinds of node lack needs a run on only the first of them."""
+        """The user's entries. A stage of a version needs a run only if no kind of node has it, and only on one."""
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
         covered = {_get_question(standing) for standing in measured if not standing.needs_run}
         standings = []
         for standing in measured:
-            is_spare = _get_question(standing) in covered and standing.kind != measured[0].kind
+            is_spare = _get_question(standing) in covered
             standings.append(replace(standing, needs_run=False) if is_spare else standing)
             covered.add(_get_question(standing))
         for gap in self._list_gaps(user_groups):

@@ -90,6 +90,12 @@ def experiment(tmp_path, monkeypatch):
     return experiment
 
 
+@pytest.fixture
+def only_class(experiment):
+    """Leave the experiment no other stage, so that a run of ``class`` is complete."""
+    (experiment.folder / "manifests/cases.toml").write_text("stages.class = {}")
+
+
 class FakeBackend:
     """A fake provider and Kubernetes installer. Set ``texts``, ``price`` or ``fails`` before running the lab."""
 

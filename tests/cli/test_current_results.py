@@ -152,7 +152,7 @@ def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, c
     assert main([*RUN, "v1.37.2", "--junit", "claims.xml"]) == 4
     output = capfd.readouterr().err
     before_boot = output[: output.index("Kubernetes is ready")]
-    assert re.search(r"v1\.37\.1 .*other inputs.*manifest/emp-burstable", " ".join(before_boot.split()))
+    assert re.search(r"v1\.37\.1 .*other inputs.*manifests/pods.yaml", " ".join(before_boot.split()))
     assert read_junit() == {("upstream-v1.37.2.class", "is-burstable"): "system-out"}
 
 

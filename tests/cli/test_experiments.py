@@ -443,7 +443,7 @@ def test_a_time_that_shared_cores_explain_is_no_change(node, runs, capfd, monkey
     closing = read_closing(capfd)
     assert "no change was confirmed" in closing
     assert "Not counted as a change: 1 difference in time" in closing
-    assert f"lab run . --provider local --versions {OLD},{NEW} --stages class --parallel 1" in closing
+    assert f"lab run . --versions {OLD},{NEW} --stages class --parallel 1 --provider local" in closing
     assert len(runs.versions) == runs_made
 
 

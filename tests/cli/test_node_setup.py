@@ -205,5 +205,5 @@ def test_a_run_of_the_article_leaves_the_command_that_joins_the_tables_to_the_su
 
     output = " ".join(capfd.readouterr().out.split())
     assert "The summary has separate tables for results that cannot be compared, and says why." in output
-    assert "lab run" not in output
+    assert "To join them" not in output
     assert "To join them, run `lab run --versions v1.37.8" in read_summary()

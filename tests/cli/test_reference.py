@@ -276,6 +276,6 @@ def test_the_warning_about_an_edited_pod_fits_a_narrow_terminal_as_the_tutorial_
     assert main(["plan", "--versions", "v1.37.1", "--stages", "class"]) == EXIT_OK
 
     warning = capfd.readouterr().err
-    assert warning.startswith("warning: stage class was measured on v1.34.12")
+    assert warning.startswith("warning: class of v1.34.12 had other inputs")
     assert max(map(len, warning.splitlines())) <= 80
     assert warning in (ROOT / "docs/tutorial.md").read_text()

@@ -5,7 +5,6 @@ import shlex
 import pytest
 
 from lab.cli.main import main
-from lab.cli.provider_options import NodeFlags
 from lab.cli.reader import Reader
 from lab.cli.run_options import Flags
 from lab.core.model import EXIT_OK, EXIT_RESULTS, ResultsError
@@ -21,7 +20,7 @@ def refuse(capfd, *arguments):
     """Return the refusal, and the arguments of its command as a shell reads them."""
     capfd.readouterr()
     assert main(list(arguments)) == EXIT_RESULTS
-    refusal = "error: stage" + capfd.readouterr().err.partition("error: stage")[2]
+    refusal = "error: results" + capfd.readouterr().err.partition("error: results")[2]
     _, _, command = refusal.replace("\\\n", "").rpartition("\n  lab ")
     return refusal, shlex.split(command)
 
@@ -44,13 +43,16 @@ def test_the_command_measures_only_what_is_outdated(experiment, node, capfd, mon
         refusal, command = refuse(capfd, subcommand, *location)
 
     assert max(map(len, refusal.splitlines())) <= 80
+    assert len(refusal.splitlines()) <= 8
+    assert "manifests/pods.yaml" in refusal
+    assert "or undo the edit" in refusal
     assert command[command.index("--provider") + 1] == "local"
     assert main(command) == EXIT_OK
     assert node.count_nodes() == 3 + (1 if is_reverted else 2)
     assert main(["summary", *location]) == EXIT_OK
 
 
-def test_the_command_has_the_repetitions_of_the_newest_attempt(clone, capfd):  # noqa: F811
+def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):  # noqa: F811
     measure("v1.34.12", "cpu")
     measure("v1.37.1", "cpu", started="2027-02-01T00:00:00.000+00:00", inputs={"param/pairs": 5})
     _, command = refuse(capfd, "summary")
@@ -69,7 +71,7 @@ def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
 @pytest.mark.matrix
 @pytest.mark.parametrize(
     ("provider", "ending"),
-    [("host", "--provider host --host USER@ADDRESS"), ("qemu", "Move the older attempts to another results folder.")],
+    [("host", "--provider host --host USER@ADDRESS"), ("qemu", "Move the older attempts to another folder.")],
 )
 def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, ending):  # noqa: F811
     measure("v1.34.12", "cpu", facts={"provider": provider})
@@ -84,8 +86,41 @@ def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, p
     measure("v1.34.12", "cpu", facts={"provider": provider})
     measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
     experiment = Experiment.find(None)
-    reader = Reader(experiment, Flags(max_cost=0.5), NodeFlags(provider="local", given={}))
+    reader = Reader(experiment, Flags(max_cost=0.5))
     with pytest.raises(ResultsError) as refusal:
         reader.read_analyses(Store(experiment.results))
     assert "--max-cost 0.5" in str(refusal.value)
     assert ("rents droplets" in str(refusal.value)) == (provider == "digitalocean")
+
+
+def test_another_kind_of_node_is_shown_beside_the_refusal(clone, capfd):  # noqa: F811
+    droplet = {"provider": "digitalocean", "vcpus": "4", "memory_class": "8192 MiB"}
+    measure("v1.34.12", "class")
+    measure("v1.34.12", "cpu", facts=droplet)
+    measure("v1.37.1", "cpu", facts=droplet, inputs={"param/pairs": 5})
+
+    assert main(["summary"]) == EXIT_RESULTS
+
+    out, error = capfd.readouterr()
+    assert "BestEffort" in out
+    assert "not measured" not in out
+    assert "--size s-4vcpu-8gb" in error
+
+
+def test_a_command_that_has_just_failed_to_help_is_not_advised_again(experiment, node, capfd):
+    run = ["run", "--stages", "class", "--versions"]
+    assert main([*run, "v1.37.1"]) == EXIT_OK
+    edit(experiment.folder / "manifests/pods.yaml", "100m", "200m")
+    _, command = refuse(capfd, *run, "v1.37.2")
+    describe = node.describe_node
+    node.describe_node = lambda: describe() | {"engine": "kvm"}
+
+    refusal, _ = refuse(capfd, *command)
+
+    assert "lab run" not in refusal
+    assert "Move the older attempts" in refusal
+
+
+def test_a_misspelt_results_folder_is_named(experiment, capfd):
+    assert main(["summary", "--results", "reslts"]) == 2
+    assert "does not exist" in capfd.readouterr().err

@@ -113,6 +113,7 @@ def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experim
 @pytest.mark.parametrize(
     ("on_path", "program"), [(".venv/bin", "lab"), ("pipx", ".venv/bin/lab"), ("", ".venv/bin/lab")]
 )
+@pytest.mark.usefixtures("only_class")
 def test_the_next_step_starts_the_same_installation(experiment, node, capfd, monkeypatch, on_path, program):
     for folder in (Path(".venv/bin"), Path("pipx")):
         folder.mkdir(parents=True)
@@ -127,6 +128,7 @@ def test_the_next_step_starts_the_same_installation(experiment, node, capfd, mon
     assert main(command[1:]) == EXIT_OK
 
 
+@pytest.mark.usefixtures("only_class")
 def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, capfd):
     assert main([*RUN, "--results", "results"]) == EXIT_OK
     assert capfd.readouterr().out.endswith("  lab summary --html report.html\n")
@@ -156,15 +158,17 @@ def test_the_command_measures_only_the_cell_that_failed(experiment, node, capfd)
     assert capfd.readouterr().out.endswith(" --versions v1.37.2 --stages class --missing --provider local\n")
 
 
+@pytest.mark.usefixtures("only_class")
 def test_the_summary_names_the_command_that_measures_an_unknown_verdict(experiment, node):
     del node.texts["cgroups.jsonl"]
     main(RUN)
     assert (
-        "`lab run --versions v1.37.1 --stages class --provider local --missing`"
+        "`lab run --versions v1.37.1 --stages class --missing --provider local`"
         in Path("results/summary.md").read_text()
     )
 
 
+@pytest.mark.usefixtures("only_class")
 def test_a_pod_that_cannot_start_gets_its_cause_once_and_no_advice_to_repeat(experiment, node, capfd, monkeypatch):
     def collect(context):
         context.unstartable.add("emp-burstable")

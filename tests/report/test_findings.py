@@ -201,7 +201,7 @@ def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measu
     section = cut_section(report, text, stage)
     assert text.count("last eviction") == section.count("last eviction") == 1
     assert "other nodes that share its cores" in section
-    assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --provider local --parallel 1" in section
+    assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --parallel 1 --provider local" in section
 
 
 @pytest.mark.parametrize("report", [summary, page])

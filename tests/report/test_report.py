@@ -26,6 +26,7 @@ from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageEr
 from lab.report import ci, diff, diff_text, export, page, pictures, summary, terminal
 from lab.report.analysis import Analysis, build_analyses, format_versions
 from lab.report.news import News
+from lab.report.omissions import describe_mixed
 from lab.report.quantities import classify_change
 from lab.report.side_names import load_sides
 from lab.report.sides import load_published
@@ -33,6 +34,7 @@ from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.reading import Reading, read_all
+from lab.results.standing import Standing
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
 from lab.stages import by_name
@@ -114,8 +116,9 @@ AFTER = "v1.37.1"
 def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
     changed = Stamp(inputs={**attempt(AFTER, "class").stamp.inputs, "manifest/be": "0" * 64})
     newer = attempt(AFTER, "class", stamp=changed, started="2026-12-18T10:00:00+00:00")
-    with pytest.raises(ResultsError, match=r"(?s)v1.34.12 class attempt 1 .*v1.37.1.* manifest/be"):
-        select([attempt(BEFORE, "class"), newer])
+    grid = select([attempt(BEFORE, "class"), newer])
+    assert not grid.groups
+    assert "manifests/pod.yaml.j2" in describe_mixed(grid)[1]
 
 
 @pytest.mark.parametrize(
@@ -131,14 +134,17 @@ def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
 )
 def test_incomparable_attempts_cannot_share_a_table(other):
     attempts = (attempt(BEFORE, "class"), other)
-    identities = {item.cell.name: identify_plan(item.stamp, {}) for item in attempts}
+    standings = [
+        Standing(cell=item.cell, stage=item.stage, attempt=item, identity=identify_plan(item.stamp, {}))
+        for item in attempts
+    ]
     with pytest.raises(ResultsError):
-        StageTable(attempts=attempts, identities=identities)
+        StageTable(standings=tuple(standings))
 
 
-def test_environments_are_ordered_by_age_and_the_reference_comes_last():
+def test_equally_full_environments_are_ordered_by_age_and_the_reference_comes_last():
     droplet = Environment(must_agree={"provider": "digitalocean"})
-    local = [attempt(BEFORE, "class"), attempt(AFTER, "class")]
+    local = [attempt(BEFORE, "class")]
     newer = attempt(BEFORE, "class", environment=droplet, number=2, started="2026-12-18T10:00:00+00:00")
     assert [group.facts["provider"] for group in select([newer, *local]).groups] == ["digitalocean", "local"]
     shipped = dataclasses.replace(newer, is_reference=True)
@@ -169,17 +175,16 @@ def render_all(report, *attempts: Reading, heading: str = "") -> str:
 
 
 @pytest.mark.parametrize("report", [summary, page])
-def test_the_newest_environment_comes_first_although_it_has_fewer_versions(report):
+def test_the_fullest_environment_comes_first_although_it_is_older(report):
     newest = attempt(AFTER, "class", environment=DROPLET, **LATER)
     text = render_all(report, attempt(BEFORE, "class"), attempt(AFTER, "class"), newest)
     first_section, _, others = text.rpartition("Other results")
 
-    assert "18 December 2026 on digitalocean nodes" in first_section
-    assert "local nodes" not in first_section
-    assert BEFORE not in first_section
+    assert "17 December 2026 on local nodes" in first_section
+    assert "digitalocean nodes" not in first_section
     visible = others.partition("<details")[0]
-    assert "17 December 2026 on local nodes" in visible
-    assert "BestEffort" in visible
+    assert "18 December 2026 on digitalocean nodes" in visible
+    assert "Burstable" in visible
 
 
 def test_start_times_are_compared_across_time_zones():

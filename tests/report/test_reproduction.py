@@ -10,6 +10,7 @@ from lab.core.model import Verdict
 from lab.experiment import Experiment
 from lab.report import article, page, summary
 from lab.report.analysis import build_analyses
+from lab.report.omissions import describe_gaps
 from lab.report.reproduction import describe_for_report, list_sentences
 from lab.results.grid import build_grid
 from lab.results.reading import read_all
@@ -25,7 +26,6 @@ FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
 ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
 WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
 WITHOUT_CPU = "class, kernel, quota and eviction"
-OTHER_STAGES = "`--stage class,kernel,quota,eviction`"
 
 
 @pytest.fixture(scope="module")
@@ -127,7 +127,7 @@ def test_an_edited_claim_reproduces_nothing(reference):
 def test_a_single_stage(reference):
     (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
     assert " ".join(list_sentences(analysis)) == (
-        f"The one measured finding of the article was reproduced: cpu on v1.34.12. Not measured: {OTHER_STAGES}."
+        "The one measured finding of the article was reproduced: cpu on v1.34.12."
     )
 
 
@@ -137,7 +137,6 @@ def test_a_partial_run_lists_its_stages_once(reference):
     assert say(readings) == [
         "The 3 measured findings of the article were reproduced: class, kernel and quota on v1.34.12.",
         "In the same stages, its results with the fix were reproduced on v1.37.1.",
-        "Not measured: `--stage cpu,eviction`.",
     ]
 
 
@@ -154,8 +153,8 @@ def test_only_a_fixed_version(reference):
 
 
 def test_a_stage_that_only_the_fixed_version_has(reference):
-    sentences = say(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
-    assert sentences[-1] == f"Not measured on a version with the bug: {OTHER_STAGES}."
+    _, grid = analyse(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
+    assert describe_gaps(grid) == ["Not measured on v1.34.12: class, kernel, quota, eviction, eviction-priority."]
 
 
 def test_a_version_with_the_fix_off_has_the_bug(reference):
@@ -177,7 +176,7 @@ def test_k3s_cells(reference):
 def test_the_reference_never_fills_a_gap(reference):
     (user_analysis, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
     assert describe_for_report(user_analysis).startswith(
-        f"**The one measured finding of the article was reproduced: cpu on v1.34.12.** Not measured: {OTHER_STAGES}."
+        "**The one measured finding of the article was reproduced: cpu on v1.34.12.**"
     )
     assert [describe_for_report(other) for other in others] == [""]
 

@@ -18,7 +18,7 @@ def read_analysis(folder):
 def list_advised(analysis, stage):
     """Return the last header of each table that has the command."""
     sections = build_grids(analysis, stage).values()
-    advice = "--parallel 1` with your usual options"
+    advice = "--parallel 1 --provider local`"
     return [grid.index[-1] for grids in sections for grid in grids if grid.caption.endswith(advice)]
 
 
@@ -38,6 +38,6 @@ def test_only_the_tables_with_times_have_the_command(folder, stage, headers):
 def test_one_version_has_no_difference_to_explain():
     analysis = read_analysis("experiments/grace-period")
     table = analysis.group.tables["steps"]
-    group = replace(analysis.group, comparisons={"steps": replace(table, attempts=table.attempts[:1])})
+    group = replace(analysis.group, tables={"steps": replace(table, standings=table.standings[:1])})
 
     assert list_advised(replace(analysis, group=group), "steps") == []

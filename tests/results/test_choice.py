@@ -4,13 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from lab.core.model import ResultsError
+from lab.report.omissions import describe_mixed, describe_omissions
 from lab.results.choice import format_attempt
 from lab.results.grid import build_grid
 from lab.results.importing import count_offers, plan_import, store_offers
+from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.helpers.captures import claims
-from tests.results.test_identity import EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
+from tests.results.test_identity import CLASS, EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
 
 SHIPPED_RUN = "20261226T085727Z-3cb5"
 ONE_REPETITION = {"param/repetitions": 1}
@@ -79,12 +80,11 @@ def test_a_copy_of_an_old_reference_does_not_conflict_with_the_current_one(lab):
 
 
 def test_the_users_own_of_different_inputs_are_refused(lab):
-    old = measure(lab, OLD, day=1)
-    new = measure(lab, day=2, inputs=ONE_REPETITION)
+    measure(lab, OLD, day=1)
+    measure(lab, day=2, inputs=ONE_REPETITION)
 
-    expected = f"{format_attempt(old)} differs from {format_attempt(new)} in --reps"
-    with pytest.raises(ResultsError, match=expected.replace(" ", r"\s+")):
-        require_same_inputs(list_chosen(lab), lab.experiment)
+    _, detail = describe_mixed(build_grid(lab.store.attempts(), lab.experiment))
+    assert " ".join(detail.split()).endswith("differ in --reps")
 
 
 @pytest.mark.parametrize(
@@ -132,3 +132,12 @@ def test_an_import_counts_only_once_the_claims_are_committed(lab, tmp_path):
         [],
         [],
     ]
+
+
+def test_an_attempt_of_an_unknown_stage_is_named(lab):
+    stranger = measure(lab, stage=replace(CLASS, name="pids"))
+
+    grid = build_grid(read_all(lab.store.attempts(), lab.claims), lab.experiment)
+
+    assert not grid.groups
+    assert format_attempt(stranger) in describe_omissions(grid)[0]

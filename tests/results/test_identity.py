@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.claims.history import ClaimFile
-from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
+from lab.core.model import Cell, Environment, Gate, Stamp
 from lab.experiment import Experiment
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.report.omissions import group_invalid
@@ -338,8 +338,9 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
 def test_attempts_of_different_inputs_never_share_a_table(make_lab, is_edited_again):
     measure(make_lab(), NEW, day=1)
     measure(make_lab(EDITED_WEB), OLD, day=2)
-    with pytest.raises(ResultsError, match=r"(?s)v1\.37\.1.* differs from .*v1\.34\.12.* manifest/web"):
-        select_stored(make_lab(WEB.replace("100m", "300m") if is_edited_again else EDITED_WEB))
+    grid = select_stored(make_lab(WEB.replace("100m", "300m") if is_edited_again else EDITED_WEB))
+    ((old, new),) = grid.mixed
+    assert (old.compare(new), grid.groups) == (("manifest/web",), ())
 
 
 def test_a_table_names_the_inputs_that_were_edited_since(make_lab):

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab.core.model import ResultsError, Stamp, sha256_text
+from lab.core.model import Stamp, sha256_text
 from lab.experiment import Experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
@@ -114,8 +114,8 @@ def test_attempts_with_different_baselines_never_share_a_table(make_lab):
     raw = {"plan.json": json.dumps({"compare": ["web", "db"]})}
     measure_without_settings(make("web", "db"), OLD, by_name["cpu"], "0.2.0-d", raw=raw)
     measure(make("db", "web"), NEW, stage=by_name["cpu"])
-    with pytest.raises(ResultsError, match=r"stages/cpu\.compare"):
-        select_stored(make("db", "web"))
+    ((old, new),) = select_stored(make("db", "web")).mixed
+    assert old.compare(new) == ("stages/cpu.compare",)
 
 
 @pytest.mark.parametrize(

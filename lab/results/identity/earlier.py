@@ -17,6 +17,8 @@ from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
 """The last revision whose pods lacked the identity that their controllers give them."""
+SAME_RENDERING = 10
+"""From this revision on, pods are rendered as today, so an outdated attempt needs no second rendering."""
 
 
 def update_digests(
@@ -40,7 +42,7 @@ def update_digests(
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:
                 built_in[name] = digest
-    elif has_digests(stored, manifests):
+    elif has_digests(stored, manifests) or find_revision(attempt) >= SAME_RENDERING:
         return dict(stored)
     else:
         earlier = replace(experiment, renders_retired_rows=True)

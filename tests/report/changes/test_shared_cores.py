@@ -52,7 +52,7 @@ def get_attempt(stage):
 
 def test_the_schedule_of_the_reference_is_no_change(capfd):
     arguments = (SHARED, ALONE, "--experiment", ROOT)
-    command = f"lab run {ROOT} --provider local --versions {SHARED},{ALONE} --stages eviction --parallel 1"
+    command = f"lab run {ROOT} --versions {SHARED},{ALONE} --stages eviction --parallel 1 --provider local"
     brief = read_diff(capfd, *arguments)
     values = json.loads(run_diff(capfd, *arguments, "--json"))["values"]
     [row] = [row for row in values if (row["stage"], row["pod"], row["quantity"]) == EVICTION]
@@ -114,8 +114,8 @@ def test_the_command_selects_the_distribution_and_the_gates():
     attempts = [replace(attempt, cell=cell, environment=environment) for cell in (plain, gated)]
 
     assert format_commands(attempts, []) == [
-        "lab run --provider digitalocean --distro k3s --versions v1.37.1+k3s1 "
-        "--gate-leg v1.37.1+k3s1:MemoryQoS=true --stages eviction --parallel 1"
+        "lab run --versions v1.37.1+k3s1 "
+        "--gate-leg v1.37.1+k3s1:MemoryQoS=true --stages eviction --parallel 1 --provider digitalocean --size SIZE"
     ]
 
 
