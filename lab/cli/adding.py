@@ -116,7 +116,7 @@ def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], exper
     keys = {get_choice_key(attempt) for attempt in before if attempt.measurement in shown}
     valid = [attempt for attempt in new if attempt.is_counted and not attempt.is_reference]
     if older := sum(get_choice_key(attempt) in keys for attempt in valid):
-        console.note(f"--add: {count(older, 'added attempt')} older than yours, and in no table.")
+        console.note(f"--add: {count(older, 'added attempt')} older than yours or with other flags, and in no table.")
 
 
 def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader: Reader) -> None:

@@ -21,6 +21,7 @@ from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
+from lab.results.tables import name_kind
 from lab.runner import claim_check
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
@@ -164,7 +165,8 @@ class Reader:
         names = ", ".join(map(format_input, inputs)).replace("`", "")
         text = files if len(inputs) > MAX_INPUTS or names == files else f"{names} ({files})"
         verb = "was" if len(tables) == 1 else "were"
-        return [f"changed since {', '.join(table.stage for table in tables)} {verb} measured: {text}"]
+        place = f" on {name_kind(analysis.group.facts)}" if analysis.has_other_kinds else ""
+        return [f"changed since {', '.join(table.stage for table in tables)} {verb} measured{place}: {text}"]
 
     def advise(self, grid: ResultGrid[Reading], store: Store) -> list[str]:
         """Return the lines that say how to end a refusal, or to measure what is missing."""

@@ -44,6 +44,8 @@ class FinishedRun:
 
 def advise(grid: ResultGrid[Reading], flags: Flags, run: FinishedRun | None) -> list[str]:
     """Return the sentences and commands that end a refusal, or else measure what is missing."""
+    if grid.stages is None:
+        return ["Correct the experiment's files first."]
     reruns = [rerun for rerun in plan_missing(grid) if not (run and run.would_be_repeated_by(rerun))]
     lines = []
     if sum(len(rerun.stages) for rerun in reruns) < len(grid.mixed):

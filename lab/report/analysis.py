@@ -100,6 +100,11 @@ class Analysis:
         return [group for group in (self.group, *self.others) if group.is_reference == self.group.is_reference]
 
     @property
+    def has_other_kinds(self) -> bool:
+        """Whether its owner also has results from another kind of node."""
+        return any(group.facts != self.group.facts for group in self.groups_of_owner)
+
+    @property
     def plain_cells(self) -> list[Cell]:
         """The cells with default feature gates."""
         return [cell for cell in self.group.cells if not cell.changes]
@@ -367,7 +372,8 @@ class Analysis:
         parts += [f"{falsified} falsified", f"{unknown} unknown"]
         stored = {stage for group in self.groups_of_owner for stage in group.tables}
         unmeasured = sum(claim.stage not in stored for claim in self.claims)
-        if unmeasured and not (self.is_partial or self.group.is_superseded or self.supplements_own_results):
+        is_part = self.is_partial or self.has_other_kinds or self.group.is_superseded
+        if unmeasured and not (is_part or self.supplements_own_results):
             parts.append(f"{unmeasured} more not measured")
         return f"{count(total, 'claim')}: {', '.join(parts)}"
 

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import count, group_pairs
-from lab.core.model import Cell
+from lab.core.model import Cell, Verdict
 from lab.report.reruns import advise_reruns, plan_missing, read_sampling
 from lab.results.choice import Candidate, Stored, format_attempt, get_facts, get_position, rank
 from lab.results.edits import name_edits
@@ -71,6 +71,9 @@ def _describe_trials(grid: ResultGrid[Stored]) -> list[str]:
         flags = " ".join(f"{flag} {value}" for flag, value in sampling if value != "alternate")
         places = dict.fromkeys((attempt.cell, attempt.stage) for attempt in attempts)
         lines += describe_stages(f"In no table, as measured with {flags} on", places)
+        judgements = [judgement for attempt in attempts for judgement in grid.read(attempt).judgements]
+        if claims := sorted({entry.claim for entry in judgements if entry.verdict is Verdict.FALSIFIED}):
+            lines.append(f"That FALSIFIED {', '.join(claims)}. To compare it, measure all versions with {flags}.")
     return lines
 
 

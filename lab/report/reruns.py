@@ -84,8 +84,10 @@ def can_repeat(attempt: Attempt) -> bool:
 def plan_missing(grid: ResultGrid[Stored]) -> list[Rerun]:
     """Return the runs with ``--missing`` that end a refusal, or else those that leave nothing to measure.
 
-    They name all cells of a stage's table, because new results must not stand beside outdated ones.
+    They name all outdated cells of a stage's table, because new results cannot stand beside those.
     """
+    if grid.stages is None:
+        return []
     if grid.mixed:
         tables = [table for table in grid.mixed if all(can_repeat(candidate.attempt) for candidate in table)]
         # After an edit of [node], a run gets another kind of node.
@@ -98,7 +100,9 @@ def plan_missing(grid: ResultGrid[Stored]) -> list[Rerun]:
     reruns = []
     for (kind, stage), cells in group_pairs(((entry.kind, entry.stage), entry.cell) for entry in wanted).items():
         table = [attempt for attempt in by_kind[kind] if attempt.stage == stage]
-        cells += [attempt.cell for attempt in table]
+        cells += [
+            entry.cell for entry in grid.standings if entry.changes and (entry.kind, entry.stage) == (kind, stage)
+        ]
         reruns.append(Rerun(example=by_kind[kind][0], cells=cells, stages=[stage], sampling=_choose_sampling(table)))
     return _merge(reruns, fills_gaps=True)
 

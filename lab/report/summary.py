@@ -449,6 +449,8 @@ def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
 
 
 def _explain_replacement(old: Reading, new: Reading) -> str:
+    if old is new and not old.is_reference:
+        return "outdated, and not among the experiment's stages"
     if old is not new and old.measurement == new.measurement:
         return "a copy of another attempt"
     if old.is_reference and not new.is_reference:

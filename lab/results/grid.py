@@ -129,6 +129,8 @@ class ResultGrid(Generic[Stored]):
 
     def _list_gaps(self, groups: Sequence[Group]) -> list[Standing]:
         attempts = [attempt for group in groups for attempt in group.attempts]
+        # A gap goes to a free kind of node, if one has that version.
+        attempts.sort(key=lambda attempt: attempt.environment.must_agree.get("provider") != "local")
         stored = {(get_facts(attempt), attempt.cell, attempt.stage) for attempt in attempts}
         columns = [(get_facts(attempt), attempt.cell) for attempt in attempts if not has_upgrade_path(attempt)]
         gaps = []

@@ -12,7 +12,7 @@ from functools import cache, partial
 from itertools import product
 from pathlib import Path
 
-from lab.core.model import Cell, Environment
+from lab.core.model import Cell, Environment, Judgement, Verdict
 from lab.experiment import Experiment
 from lab.report.omissions import describe_omissions
 from lab.report.reruns import plan_missing
@@ -320,3 +320,23 @@ def test_the_grid_accounts_for_every_history():
         "an undone edit",
     )
     assert [case for case in cases if seen[case] < 10] == []
+
+
+def test_a_gap_rents_nothing_if_a_local_node_has_that_version():
+    folder = Folder(Files())
+    folder.run("local", VERSIONS[:1], ["class"], 3, is_missing=False)
+    folder.run("digitalocean", VERSIONS[:1], ["quota"], 3, is_missing=False)
+
+    assert [(rerun.provider, rerun.stages) for rerun in plan_missing(folder.build_grid())] == [("local", ["eviction"])]
+
+
+def test_a_trial_that_falsifies_a_claim_says_so():
+    folder = Folder(Files())
+    folder.run("local", VERSIONS, ["eviction"], 1, is_missing=False)
+    folder.run("local", VERSIONS[:1], ["eviction"], 3, is_missing=False)
+    *shown, trial = map(store, folder.attempts)
+    trial = replace(
+        trial, judgements=(Judgement(claim="order", verdict=Verdict.FALSIFIED, reason="", claim_digest=""),)
+    )
+
+    assert "FALSIFIED order" in describe_omissions(build_grid([*shown, trial], load(Files())))[1]
