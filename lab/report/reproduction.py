@@ -47,7 +47,8 @@ def list_sentences(analysis: Analysis) -> list[str]:
     """
     results = _list_results(analysis)
     digests = {claim.digest for finding in article.FINDINGS for claim in article.list_claims(finding)}
-    if not results or digests.isdisjoint(claim.digest for claim in analysis.claims):
+    has_own_pods = not any(article_values.has_same_pods(analysis.group.tables[result.stage]) for result in results)
+    if has_own_pods or digests.isdisjoint(claim.digest for claim in analysis.claims):
         return []
     with_bug = [result for result in results if article.has_bug(result.cell)]
     with_fix = [result for result in results if article.has_fix(result.cell)]

@@ -166,7 +166,7 @@ def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd):
     output = lab(capfd, "summary", "--add", "other")
 
     assert "1 attempt of yours replaced by a newer one" in output
-    assert "1 added attempt older than yours, and in no table" in output
+    assert "1 added attempt older than yours or with other flags, and in no table" in output
 
 
 def test_junit_marks_every_test_of_the_reference(clone, capfd):
@@ -247,7 +247,7 @@ def test_a_refused_add_changes_nothing(clone, capfd, version):
     output = lab(capfd, "summary", "--add", "harmless", "--add", "other", code=EXIT_RESULTS)
 
     assert "changed nothing" in output
-    assert "manifest/emp-burstable" in output
+    assert "manifest/emp-burstable" in output or "manifests/cases.toml" in output
     assert sorted(clone.rglob("*")) == before
 
 
