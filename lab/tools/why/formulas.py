@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from fractions import Fraction
 from typing import Any
 
+from lab.manifest.workloads import get_mapping
 from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, QUOTA_STEP_MILLI, milli_cpu_to_shares
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.expected import SIDECAR, NodeRules, iter_containers
@@ -38,11 +39,15 @@ def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, nod
         }
     request = compute_pod_request(pod, "cpu", overhead)
     formulas = {"cpu.weight": f"{_format_shares(request)}, converted by the kubelet"}
+    if init := _name_deciding_init(spec, pod, "requests", "cpu", request - overhead.get("cpu", 0)):
+        formulas["cpu.weight"] += f"; the request of {init}"
     limits = compute_pod_limits(pod, qos, overhead, node.kubelet_minor)
     for name, file in _FILES.items():
         if name in limits:
             block = pod.filled_block
             origin = "the pod-level limit" if block and block.limits.get(name) else "sum of container limits"
+            if init := _name_deciding_init(spec, pod, "limits", name, limits[name] - overhead.get(name, 0)):
+                origin = f"the limit of {init}"
             formulas[file] = f"{origin}: {_format_limit(name, limits[name])}"
         elif not are_all_containers_limited(pod, name, node.kubelet_minor):
             unlimited = _find_unlimited_container(spec, pod, name)
@@ -53,6 +58,23 @@ def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, nod
         if overhead.get(name):
             formulas[file] += f"; includes {format_quantity(name, overhead[name])} of overhead"
     return formulas
+
+
+def _name_deciding_init(spec: Mapping[str, Any], pod: PodResources, key: str, resource: str, total: Fraction) -> str:
+    """Name the init container that needs the pod's ``total``, if the containers and sidecars together need less."""
+    if resource in get_mapping(get_mapping(spec, "resources"), key):
+        return ""
+    running = sum(getattr(container, key).get(resource, 0) for container in pod.containers)
+    sidecars = Fraction(0)
+    deciding = ""
+    for position, container in enumerate(pod.init_containers):
+        amount = getattr(container, key).get(resource, 0)
+        if position in pod.sidecars:
+            sidecars += amount
+        elif amount + sidecars == total and not deciding:
+            deciding = f"init container `{spec['initContainers'][position].get('name')}`"
+            deciding += " plus earlier sidecars" if sidecars else ""
+    return deciding if total > running + sidecars else ""
 
 
 def _find_unlimited_container(spec: Mapping[str, Any], pod: PodResources, resource: str) -> str:
