@@ -12,7 +12,7 @@ from lab.tools.check.commands import fill_command, write_remedy
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import HELMFILE_PIPE, RENDERERS, WORDS
 from lab.tools.reader.walk import STDIN
-from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged
+from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged, list_distinct
 
 _RENDERED_NOUNS = (CHART, KUSTOMIZATION, "Helm release", "helmfile", "source")
 _FAULTS = (Gap.TOOL_MISSING, Gap.TOOL_FAILED, Gap.NO_VERDICT)
@@ -47,7 +47,7 @@ def _list_grounds(verdict: CheckVerdict) -> Iterator[str]:
         yield f"{len(rejected)} rejected by both versions"
     if coverage.one_sided:
         yield f"{coverage.one_sided} rendered for only some versions"
-    gaps = [part.gap for part in verdict.unjudged if part.gap is not Gap.EMPTY]
+    gaps = list_distinct(part for part in verdict.unjudged if part.gap is not Gap.EMPTY)
     if gaps and not verdict.exit_code:
         yield f"{count(len(gaps), 'part')} not judged"
     if verdict.judged and not any(result.part.group_kind == ("", "Pod") for result in verdict.judged):
@@ -68,9 +68,8 @@ def _count_gaps(verdict: CheckVerdict) -> Iterator[str]:
 
 def count_nouns(parts: Iterable[Unjudged]) -> str:
     """Return a phrase such as ``2 Helm charts and 1 file``."""
-    # A file can have several errors.
-    distinct = {(part.noun, index if part.title else part.file): part.noun for index, part in enumerate(parts)}
-    counts = [count(total, noun) for noun, total in Counter(distinct.values()).items()]
+    nouns = Counter(part.noun for part in list_distinct(parts))
+    counts = [count(total, noun) for noun, total in nouns.items()]
     return " and ".join(filter(None, [", ".join(counts[:-1]), *counts[-1:]]))
 
 

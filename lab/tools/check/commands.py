@@ -12,10 +12,15 @@ from lab.tools.unjudged.gaps import Gap
 def write_remedy(gap: Gap, verdict: CheckVerdict, program: str) -> str:
     """Return what closes a gap, for the user of a program such as ``lab check``."""
     command = fill_command(WORDS[gap].command, verdict, program)
+    return f"{choose_remedy(gap, verdict)} {command}".rstrip()
+
+
+def choose_remedy(gap: Gap, verdict: CheckVerdict) -> str:
+    """Return the words before the command that closes a gap."""
     if gap is Gap.VALUES_UNUSED and verdict.is_strict:
         # With -f, the other values files of the chart stay unused.
-        return f"leave it out of this check with --exclude, and {WORDS[gap].remedy} {command}"
-    return f"{WORDS[gap].remedy} {command}".rstrip()
+        return "leave it out of this check with --exclude, and check it separately:"
+    return WORDS[gap].remedy
 
 
 def fill_command(template: str, verdict: CheckVerdict, program: str, file: str = "FILE") -> str:

@@ -9,7 +9,7 @@ from lab.report.changes.layout import Line
 from lab.report.changes.wording import join_names
 from lab.terminal import console
 from lab.tools.check.closing import count_nouns
-from lab.tools.check.commands import fill_command
+from lab.tools.check.commands import choose_remedy, fill_command
 from lab.tools.check.subjects import qualify
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import WORDS
@@ -50,7 +50,8 @@ def _list_whole(groups: Mapping[Gap, Sequence[Unjudged]], verdict: CheckVerdict,
 
 def _explain(opening: str, gap: Gap, verdict: CheckVerdict, program: str) -> Line:
     words = WORDS[gap]
-    text = f"{opening} {words.reason}. {words.remedy[:1].upper()}{words.remedy[1:]}"
+    remedy = choose_remedy(gap, verdict)
+    text = f"{opening} {words.reason}. {remedy[:1].upper()}{remedy[1:]}"
     return Line(text.rstrip(), 1, command=fill_command(words.command, verdict, program))
 
 

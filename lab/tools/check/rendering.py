@@ -12,10 +12,10 @@ from lab.tools.check.discovery import Discovery
 from lab.tools.reader.chart_parts import add_parts
 from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.file_parts import InputParts
-from lab.tools.reader.parts import Role
+from lab.tools.reader.parts import Fit, Role
 from lab.tools.reader.rendering import ChartRendering, RenderingJob, render_all
 from lab.tools.reader.walk import InputSelection
-from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
+from lab.tools.unjudged.gaps import CHART, VALUES_FILE, Gap, Unjudged
 
 
 def render_charts(source: InputParts, discovery: Discovery) -> list[ChartRendering]:
@@ -57,23 +57,48 @@ def list_gaps(by_version: Mapping[str, Sequence[ChartRendering]]) -> Iterator[Un
     The versions are in their order, by their labels, and have the same renderings.
     """
     histories = [dict(zip(by_version, versions, strict=True)) for versions in zip(*by_version.values(), strict=True)]
-    for chart, variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).items():
-        renderings = [rendering for history in variants for rendering in history.values()]
-        if renderings[0].job.chart.is_subchart:
-            yield from _list_subchart_gaps(variants)
-            continue
-        if not any(rendering.parts or rendering.error for rendering in renderings):
-            yield Unjudged(Gap.EMPTY, chart, CHART)
-            continue
-        failures = list(filter(None, map(_describe_variant, variants)))
-        if len(failures) == len(variants) and len({part.gap for part in failures}) == 1:
-            # All values have failed for one reason, which is thus the chart's.
-            failures = failures[:1]
-        is_deployed = renderings[0].job.variant.role is Role.DEPLOYED
-        if all(_get_last(history).error for history in variants) and failures[0].gap is Gap.VALUES_FAILED:
-            gap = Gap.CHART_FAILED if is_deployed else Gap.INCOMPLETE_BASE
-            failures[0] = Unjudged(gap, chart, CHART, failures[0].error)
-        yield from failures
+    jobs = [_get_last(history).job for history in histories if _has_objects(history)]
+    taken = {job.variant.name for job in jobs if job.variant.fit is not Fit.UNLIKELY}
+    for variants in group_pairs((_get_last(history).job.chart.folder, history) for history in histories).values():
+        kept = [history for history in variants if not _is_wrong_guess(history, variants[0], taken)]
+        is_subchart = _get_last(variants[0]).job.chart.is_subchart
+        yield from _list_subchart_gaps(kept) if is_subchart else _list_chart_gaps(kept)
+
+
+def _has_objects(history: Mapping[str, ChartRendering]) -> bool:
+    return all(rendering.parts and not rendering.error for rendering in history.values())
+
+
+def _is_wrong_guess(
+    history: Mapping[str, ChartRendering], defaults: Mapping[str, ChartRendering], taken: set[str]
+) -> bool:
+    """Return whether a chart fails with values that seem to be another's.
+
+    They are unlikely for it. Or another chart has ``taken`` them, and this one fails just as it does without them.
+    """
+    last = _get_last(history)
+    variant = last.job.variant
+    failure = _describe_variant(history)
+    if variant.fit is Fit.CERTAIN or not failure or failure.gap is not Gap.VALUES_FAILED:
+        return False
+    return variant.fit is Fit.UNLIKELY or (variant.name in taken and last.error == _get_last(defaults).error)
+
+
+def _list_chart_gaps(variants: Sequence[Mapping[str, ChartRendering]]) -> list[Unjudged]:
+    """Return the failures of a chart. Its defaults need not render if deployed values do."""
+    first = _get_last(variants[0]).job
+    if not any(rendering.parts or rendering.error for history in variants for rendering in history.values()):
+        return [Unjudged(Gap.EMPTY, first.chart.folder, CHART)]
+    failures = list(filter(None, map(_describe_variant, variants)))
+    if any(_has_objects(history) and _get_last(history).job.variant.role is Role.DEPLOYED for history in variants):
+        return [part for part in failures if (part.gap, part.noun) != (Gap.VALUES_FAILED, CHART)]
+    if len(failures) == len(variants) and len({part.gap for part in failures}) == 1:
+        # All values have failed for one reason, which is thus the chart's.
+        failures = failures[:1]
+    if all(_get_last(history).error for history in variants) and failures[0].gap is Gap.VALUES_FAILED:
+        gap = Gap.CHART_FAILED if first.variant.role is Role.DEPLOYED else Gap.INCOMPLETE_BASE
+        failures[0] = Unjudged(gap, first.chart.folder, CHART, failures[0].error)
+    return failures
 
 
 def _list_subchart_gaps(variants: Sequence[Mapping[str, ChartRendering]]) -> Iterator[Unjudged]:
@@ -107,5 +132,5 @@ def _describe_variant(history: Mapping[str, ChartRendering]) -> Unjudged | None:
     gap = next(causes, Gap.NO_LONGER_RENDERS if is_new else Gap.VALUES_FAILED)
     last = _get_last(history).job
     if last.variant.files and gap not in (Gap.CHART_FAILED, Gap.REMOTE_DEPENDENCY):
-        return Unjudged(gap, last.variant.name, "values file", _describe_error(history))
+        return Unjudged(gap, last.variant.name, VALUES_FILE, _describe_error(history))
     return Unjudged(gap, last.chart.folder, CHART, _describe_error(history))

@@ -14,7 +14,8 @@ from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
 from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
 from lab.tools.check.sources import list_outdated_archives, list_overlays_with_charts
-from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.check.undeployed import drop_undeployed
+from lab.tools.unjudged.gaps import Gap, Unjudged, list_distinct, name_values_once
 
 HARMS = {Effect.REJECTED: "newly rejected", Effect.STOPPED: "no longer running", Effect.CLASS: "with a lower class"}
 NOTHING_JUDGED = "no object was judged"
@@ -57,7 +58,7 @@ class CheckVerdict:
         """Return the verdict on the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
         ordered = {cell: exchanges[cell] for cell in versions}
-        results = list_results(ordered)
+        results, failed_values = drop_undeployed(list_results(ordered), is_comparison=len(versions) > 1)
         renderings = [rendering for exchange in exchanges.values() for rendering in exchange.questions.renderings]
         asked = [exchange.questions for exchange in exchanges.values()]
         return cls(
@@ -65,7 +66,7 @@ class CheckVerdict:
             unanswered=[cell for cell in cells if cell not in exchanges],
             results=results,
             comparisons=compare_versions(results, versions),
-            unjudged=list_unjudged(results, ordered),
+            unjudged=name_values_once([*list_unjudged(results, ordered), *failed_values]),
             outdated_archives=list_outdated_archives(asked),
             overlays_with_charts=list_overlays_with_charts(asked),
             has_charts=any(not rendering.error for rendering in renderings),
@@ -102,8 +103,8 @@ class CheckVerdict:
     def list_failures(self, further: Iterable[ChangeEntry] = ()) -> list[str]:
         """Return a phrase for each reason to fail, such as ``2 objects newly rejected``. Nodes add ``further`` ones."""
         failures = self.list_harms(further)
-        gaps = [part.gap for part in self.unjudged if part.gap is not Gap.NO_LONGER_RENDERS]
-        if unjudged := sum(map(self.is_failure, gaps)):
+        parts = [part for part in self.unjudged if part.gap is not Gap.NO_LONGER_RENDERS]
+        if unjudged := len(list_distinct(part for part in parts if self.is_failure(part.gap))):
             failures.append(f"{count(unjudged, 'part')} of the input not judged")
         return failures if failures or self.judged else [NOTHING_JUDGED]
 

@@ -76,7 +76,7 @@ WORDS = {
         command="lab check CHART -f FILE -f FILE {flags}",
     ),
     Gap.VALUES_UNUSED: Words(
-        "no chart was rendered with it", remedy="if it has values:", command="lab check CHART -f FILE {flags}"
+        "no chart is known to use it", remedy="if it has values:", command="lab check CHART -f FILE {flags}"
     ),
     Gap.RELEASE: Words("the lab does not render a controller's release"),
     Gap.GIT_SOURCE: Words("Argo CD or Flux deploys it from elsewhere, or with its own settings"),

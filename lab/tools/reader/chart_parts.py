@@ -14,7 +14,7 @@ from lab.tools.helm.charts import CHART_FILE
 from lab.tools.helm.versions import split_by_template
 from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.objects import list_parts, read_rendered
-from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role, digest_object
+from lab.tools.reader.parts import DeployedUnit, Fit, ObjectPart, Part, Role, digest_object
 from lab.tools.reader.rendering import ChartRendering
 from lab.tools.reader.walk import InputSelection, add_keys
 from lab.tools.unjudged.gaps import Unjudged
@@ -46,7 +46,8 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
             if original.unit != part.unit:
                 parts[index] = replace(part, original=original.key)
             if part.unit.values and part.role is Role.DEPLOYED:
-                repeated.add(original.key)
+                if part.unit.fit is not Fit.UNLIKELY:
+                    repeated.add(original.key)
                 if original is part:
                     changed.add((part.item.file, part.group_kind))
     for index, part in enumerate(lists[0]):
@@ -76,6 +77,7 @@ def _list_parts(rendering: ChartRendering, selection: InputSelection) -> Iterato
         workload_sources=frozenset([os.path.realpath(chart.folder)]),
         settings=(*(file.name for file in variant.files), chart.chart.location.join("values.yaml").name),
         values="" if variant.files == tuple(selection.values) else variant.name,
+        fit=variant.fit,
     )
     for template, texts in sorted(group_pairs(split_by_template(rendering.output)).items()):
         location = _locate(chart, template)

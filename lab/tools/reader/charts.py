@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.core.model import UsageError
@@ -17,11 +18,12 @@ from lab.tools.helm.dependencies import ChartDownloader
 from lab.tools.helm.known_charts import Charts
 from lab.tools.helm.values_files import ValuesFile
 from lab.tools.reader.chart_files import find_innermost_chart, is_replaced_by_chart
+from lab.tools.reader.fits import rate_fits
 from lab.tools.reader.listing import ListedFile, Listing
 from lab.tools.reader.objects import has_top_level_object
-from lab.tools.reader.parts import Role
-from lab.tools.reader.values import find_values_gap, has_key_of, has_values_name, list_values_files, resembles_values
-from lab.tools.unjudged.gaps import Gap, Unjudged
+from lab.tools.reader.parts import Fit, Role
+from lab.tools.reader.values import find_values_gap, has_key_of, has_values_name, is_template, list_values_files
+from lab.tools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
 
 _TRIAL_FOLDERS = ("ci/", "example", "test")
 """The values in these directories of a chart only try it out."""
@@ -33,6 +35,7 @@ class Variant:
 
     files: tuple[ValuesFile, ...] = ()
     role: Role = Role.DEPLOYED
+    fit: Fit = Fit.CERTAIN
 
     @property
     def name(self) -> str:
@@ -65,7 +68,7 @@ class FoundCharts:
 
     def add_gap(self, path: str, gap: Gap) -> None:
         """Name a values file that is not rendered. One beside several charts is named once."""
-        part = Unjudged(gap, format_file_name(path), "values file")
+        part = Unjudged(gap, format_file_name(path), VALUES_FILE)
         self.files.add(identify_file(path))
         if part not in self.gaps:
             self.gaps.append(part)
@@ -73,10 +76,6 @@ class FoundCharts:
     def covers(self, path: str) -> bool:
         """Return whether the rendering of a chart stands for a file."""
         return identify_file(path) in self.files
-
-    def may_be_values(self, path: str) -> bool:
-        """Return whether a file looks like the values of one of the charts."""
-        return any(resembles_values(path, entry.chart) for entry in self.inputs)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,9 +123,18 @@ class ChartFinder:
             failure = download_dependencies(chart, self.downloader)
             entry = ChartInput(folder=folder, chart=chart, variants=variants, failure=failure, is_subchart=is_subchart)
             found.inputs.append(entry)
-        rendered = {variant.name for entry in found.inputs for variant in entry.variants}
-        found.gaps = [part for part in found.gaps if part.file not in rendered]
+        found.inputs = _rate_guesses(found.inputs)
+        self._account_for_values(found)
         return found
+
+    def _account_for_values(self, found: FoundCharts) -> None:
+        """Name the values files of the input that are likely for no chart, and no others."""
+        variants = [variant for entry in found.inputs for variant in entry.variants]
+        for variant in variants:
+            if variant.fit is Fit.UNLIKELY and self.listing.has(variant.files[0].path):
+                found.add_gap(variant.files[0].path, Gap.VALUES_UNUSED)
+        used = {variant.name for variant in variants if variant.fit is not Fit.UNLIKELY}
+        found.gaps = [part for part in found.gaps if part.file not in used]
 
     def _list_chart_files(self) -> list[str]:
         return [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
@@ -193,16 +201,40 @@ class ChartFinder:
         return [path for path in paths if not self.listing.exclusions.exclude(path)]
 
     def _list_variants(self, folder: str, chart: Chart, found: FoundCharts) -> list[Variant]:
-        """Return the values that are deployed, and then those that only try the chart out."""
+        """Return a variant for each values file with which a chart can be rendered."""
         variants = []
         for path in self._list_other_values(folder, chart):
             name = name_in_chart(path, folder)
             if gap := find_values_gap(path, name, chart, self.listing):
                 found.add_gap(path, gap)
                 continue
+            fit = Fit.LIKELY if name.startswith("../") else Fit.CERTAIN
+            if fit is Fit.LIKELY and is_template(read_if_possible(path)):
+                continue
             role = Role.BASE if name.startswith(_TRIAL_FOLDERS) else Role.DEPLOYED
-            variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role))
-        return sorted(variants, key=lambda variant: variant.role is Role.BASE)
+            variants.append(Variant(files=(ValuesFile(format_file_name(path), path),), role=role, fit=fit))
+        return variants
+
+
+def _rate_guesses(inputs: Sequence[ChartInput]) -> list[ChartInput]:
+    """Return the charts with the fit of each guess.
+
+    Of equal objects, the first is shown. So the defaults are followed by the deployed values, the most certain first.
+    """
+    candidates: dict[ValuesFile, dict[str, Chart]] = {}
+    for entry in inputs:
+        for variant in entry.variants[1:]:
+            candidates.setdefault(variant.files[0], {})[entry.folder] = entry.chart
+    rate = functools.cache(lambda file: rate_fits(file.path, candidates[file]))
+    rated = []
+    for entry in inputs:
+        first, *others = entry.variants
+        for index, variant in enumerate(others):
+            if variant.fit is not Fit.CERTAIN:
+                others[index] = replace(variant, fit=rate(variant.files[0])[entry.folder])
+        others.sort(key=lambda variant: (variant.role is Role.BASE, variant.fit.value))
+        rated.append(replace(entry, variants=[first, *others]))
+    return rated
 
 
 def download_dependencies(chart: Chart, downloader: ChartDownloader | None) -> ToolResult | None:

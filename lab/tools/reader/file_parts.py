@@ -19,9 +19,9 @@ from lab.tools.reader.charts import ChartInput
 from lab.tools.reader.listing import ListedFile, is_manifest
 from lab.tools.reader.objects import has_object, is_meant_as_manifest, list_parts, mentions_object
 from lab.tools.reader.parts import DeployedUnit, ObjectPart, Part, Role
-from lab.tools.reader.values import VAULT
+from lab.tools.reader.values import VAULT, may_be_values, resembles_values
 from lab.tools.reader.walk import InputReader, InputSelection, InputText
-from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
+from lab.tools.unjudged.gaps import CHART, VALUES_FILE, Gap, Unjudged
 
 _TEMPLATE_SUFFIXES = (".gotmpl", ".j2", ".jinja", ".jinja2", ".template", ".tftpl", ".tmpl", ".tpl")
 _CONTENT = re.compile(r"^\s*\w", re.MULTILINE)
@@ -71,6 +71,7 @@ class _Files:
     def __init__(self, reader: InputReader, builds: Builds) -> None:
         self._reader = reader
         self._builds = builds
+        self._charts = [entry.chart for entry in reader.charts.inputs]
         listed = (path for path, _ in reader.listing.files.values() if os.path.basename(path) in NAMES)
         self._folders = tuple(os.path.dirname(os.path.abspath(path)) + os.sep for path in listed)
 
@@ -122,7 +123,7 @@ class _Files:
         if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
             return [Unjudged(Gap.OTHER_FORMAT, file)]
         if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
-            return [Unjudged(Gap.VALUES_UNUSED, file, "values file")] if self._may_be_values(listed) else []
+            return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)] if self._may_be_values(listed) else []
         unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
@@ -131,22 +132,24 @@ class _Files:
         errors = [part for part in parts if isinstance(part, Unjudged)]
         if errors and not self._must_parse(text, listed):
             objects = [part for part in parts if isinstance(part, ObjectPart)]
+            if self._may_be_values(listed):
+                return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, "not YAML"), *objects]
             return [replace(errors[0], gap=Gap.NO_OBJECT, error="not YAML"), *objects]
         if parts:
             return parts
         if self._may_be_values(listed):
-            return [Unjudged(Gap.VALUES_UNUSED, file, "values file")]
+            return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)]
         # A failed download or a pointer of Git LFS is valid YAML.
         is_stray_text = _CONTENT.search(text) and not _KEY.search(text)
         return [Unjudged(Gap.NO_OBJECT, file)] if is_stray_text else []
 
     def _must_parse(self, text: str, listed: ListedFile) -> bool:
         """Return whether a syntax error fails the check. One in a workflow, for example, is only named."""
-        is_values = "{{" not in text and self._may_be_values(listed)
+        is_values = "{{" not in text and any(resembles_values(listed.path, chart) for chart in self._charts)
         return listed.named or os.path.basename(listed.path) in NAMES or is_meant_as_manifest(text) or is_values
 
     def _may_be_values(self, listed: ListedFile) -> bool:
-        return self._reader.charts.may_be_values(listed.path)
+        return may_be_values(listed.path, self._charts)
 
     def _choose_role(self, listed: ListedFile) -> Role:
         key = identify_file(listed.path)

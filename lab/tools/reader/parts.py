@@ -23,6 +23,16 @@ class Role(enum.Enum):
     """Its name or its place suggests a patch. It is one if the API servers find it incomplete."""
 
 
+class Fit(enum.Enum):
+    """Whether some values are meant for a chart. For a file beside it, :mod:`.fits` can only guess."""
+
+    CERTAIN = enum.auto()
+    LIKELY = enum.auto()
+    """If the rendering fails, the file is named."""
+    UNLIKELY = enum.auto()
+    """The rendering can only add objects. The file is likely for another chart, or else named as unused."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeployedUnit:
     """What is deployed together: a file, a kustomization, or a chart with some values.
@@ -39,6 +49,7 @@ class DeployedUnit:
     """The patches and values files that give its objects values."""
     values: str = ""
     """The values file that tells it from other renderings of its chart."""
+    fit: Fit = Fit.CERTAIN
 
     @property
     def overlay(self) -> str | None:

@@ -11,7 +11,7 @@ templates mention as ``.Values.KEY``. For a chart ``shop`` whose defaults have `
     values-blog.yaml         theme: dark            not tried, because it has none of the chart's keys
     envs/prod/values.yaml    image: a               not tried, because it is neither in the chart nor beside it
 
-The check names the last two as unused, unless another chart is rendered with them.
+The check names the last two as unused, unless they fit another chart; see :mod:`.fits`.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from __future__ import annotations
 import functools
 import os
 import re
+from collections.abc import Iterable
 from pathlib import Path
 
 from lab.core.texts import read_if_possible
@@ -93,8 +94,7 @@ def _is_values_inside(path: str, name: str, chart: Chart) -> bool:
     if _HIDDEN.search(name):
         return share == 1 and (has_known_key or "values" in name)
     if chart.names_file(name):
-        is_template = "{{" in text and not parse_mapping(text)
-        return share > _MOST_KEYS and has_known_key and not is_template
+        return share > _MOST_KEYS and has_known_key and not is_template(text)
     return share > _MOST_KEYS or not chart.may_read(name)
 
 
@@ -119,12 +119,18 @@ def resembles_values(path: str, chart: Chart) -> bool:
 
 
 def has_key_of(path: str, chart: Chart) -> bool:
-    """Return whether a file has a key that a chart knows or uses, also through a library chart.
+    """Return whether a file has a key that a chart knows or uses, also through a library chart."""
+    keys = {*chart.values, *chart.used_keys, *list_passed_keys(chart)}
+    return not keys.isdisjoint(_read_keys(read_if_possible(path)) or ())
 
-    ``global`` counts only if the chart mentions it, or has a dependency to pass it to. A template that takes
+
+def list_passed_keys(chart: Chart) -> set[str]:
+    """Return the keys that a chart passes to its dependencies, or uses without a path such as ``.Values.zone``.
+
+    ``global`` counts only if the chart has a dependency to pass it to. A template that takes
     ``.Values`` as a whole, as in ``with .Values`` or ``index .Values "zone"``, may use every name that it selects.
     """
-    keys = _list_known_keys(chart) | chart.used_keys
+    keys = _list_dependency_names(chart)
     for part, _ in chart.walk():
         if part.is_library:
             keys |= part.used_keys
@@ -133,7 +139,20 @@ def has_key_of(path: str, chart: Chart) -> bool:
     for text in chart.templates.values():
         if _ALL_VALUES.search(text):
             keys.update(_SELECTED_NAME.findall(text))
-    return not keys.isdisjoint(_read_keys(read_if_possible(path)) or ())
+    return keys
+
+
+def may_be_values(path: str, charts: Iterable[Chart]) -> bool:
+    """Return whether a file has values by its name, even for a chart from a registry, or by the keys of a chart."""
+    has_name = "values" in Path(path).name or Path(path).parent.name == "values"
+    if has_name:
+        return bool(_read_candidate_keys(path))
+    return any(_rate_keys(_read_candidate_keys(path), chart) > _MOST_KEYS for chart in charts)
+
+
+def is_template(text: str) -> bool:
+    """Return whether a text is YAML only after its placeholders are filled in."""
+    return "{{" in text and not parse_mapping(text)
 
 
 def has_values_name(file: str) -> bool:
@@ -144,25 +163,29 @@ def has_values_name(file: str) -> bool:
 
 def _rate_values(path: str, chart: Chart) -> float:
     """Return the share of a file's keys that a chart knows, or 1 if it has the name of a values file."""
-    if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json") or has_helmfile_name(path):
-        return 0
-    keys = _read_keys(read_if_possible(path))
+    keys = _read_candidate_keys(path)
     has_name = has_values_name(path) or "values" in os.path.basename(path)
     return 1 if has_name and keys is not None else _rate_keys(keys, chart)
+
+
+def _read_candidate_keys(path: str) -> frozenset[str] | None:
+    if not path.endswith(MANIFEST_SUFFIXES) or path.endswith(".schema.json") or has_helmfile_name(path):
+        return None
+    return _read_keys(read_if_possible(path))
 
 
 def _rate_keys(keys: frozenset[str] | None, chart: Chart) -> float:
     """Return the share of keys that a chart knows or uses. Without a known key, it is 0 unless it is a majority."""
     if not keys:
         return 0
-    known = {"global", *_list_known_keys(chart)}
+    known = {"global", *chart.values, *_list_dependency_names(chart)}
     share = len(keys & (known | chart.used_keys)) / len(keys)
     return share if keys & known or share > _MOST_KEYS else 0
 
 
-def _list_known_keys(chart: Chart) -> set[str]:
+def _list_dependency_names(chart: Chart) -> set[str]:
     declared = [entry.get("alias") or entry.get("name") for entry in chart.declared]
-    return {*chart.values, *map(str, declared), *(entry.name for entry in chart.dependencies)}
+    return {*map(str, declared), *(entry.name for entry in chart.dependencies)}
 
 
 @functools.lru_cache(512)

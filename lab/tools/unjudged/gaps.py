@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass
 
 from lab.manifest.workloads import Title
@@ -10,6 +11,7 @@ from lab.manifest.workloads import Title
 CHART = "Helm chart"
 KUSTOMIZATION = "kustomization"
 TEMPLATE = "template"
+VALUES_FILE = "values file"
 
 
 class Gap(enum.Enum):
@@ -106,3 +108,19 @@ class Unjudged:
     command: str = ""
     """One that gives the answer for it. ``for_all`` does so for all parts with this gap."""
     for_all: str = ""
+
+
+def list_distinct(parts: Iterable[Unjudged]) -> list[Unjudged]:
+    """Return the parts as they are counted. A file with several errors is one part."""
+    distinct = {(part.noun, index if part.title else part.file): part for index, part in enumerate(parts)}
+    return list(distinct.values())
+
+
+def name_values_once(parts: Iterable[Unjudged]) -> list[Unjudged]:
+    """Return the parts with only the gravest gap of each values file, which several charts can share."""
+    kept: dict[object, Unjudged] = {}
+    for index, part in enumerate(parts):
+        key = part.file if part.noun == VALUES_FILE else index
+        if key not in kept or part.gap.value < kept[key].gap.value:
+            kept[key] = part
+    return list(kept.values())

@@ -1,0 +1,71 @@
+"""Leave out the invalid objects that nobody may deploy: those of incomplete defaults, and of a wrong guess."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from http import HTTPStatus
+
+from lab.core.formatting import group_pairs
+from lab.tools.check.results import PartResult
+from lab.tools.check.server_answers import RequestOutcome
+from lab.tools.reader.parts import Fit, PodPart, Role
+from lab.tools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
+
+
+def drop_undeployed(results: Sequence[PartResult], *, is_comparison: bool) -> tuple[list[PartResult], list[Unjudged]]:
+    """Return the other results, and the values files that are named in place of their objects."""
+    dropped = set()
+    gaps = []
+    rendered = [result for result in results if result.part.unit.is_chart]
+    for alternatives in group_pairs((_identify_template(result), result) for result in rendered).values():
+        dropped.update(result.part.key for result in _list_completed_defaults(alternatives))
+        for result in _list_failed_guesses(alternatives, is_comparison=is_comparison):
+            dropped.add(result.part.key)
+            if result.part.unit.fit is Fit.LIKELY or not _is_malformed(result):
+                gaps.append(_name_values(result))
+    pods = [result.part for result in results if isinstance(result.part, PodPart)]
+    dropped |= {pod.key for pod in pods if pod.owner in dropped}
+    return [result for result in results if result.part.key not in dropped], gaps
+
+
+def _identify_template(result: PartResult) -> tuple[object, ...]:
+    return result.part.unit.folder, result.part.item.file, result.part.group_kind
+
+
+def _list_completed_defaults(alternatives: Sequence[PartResult]) -> list[PartResult]:
+    """Return the incomplete objects of the defaults, if their template was judged with deployed values."""
+    judged = [result.part for result in alternatives if result.gap is None]
+    if not any(part.unit.values and part.role is Role.DEPLOYED for part in judged):
+        return []
+    return [result for result in alternatives if result.gap is Gap.INCOMPLETE_BASE and not result.part.unit.values]
+
+
+def _list_failed_guesses(alternatives: Sequence[PartResult], *, is_comparison: bool) -> list[PartResult]:
+    """Return the objects that would fail the check only because of a guess. A new rejection is none of them."""
+    guesses = [result for result in alternatives if result.part.unit.fit is not Fit.CERTAIN]
+    if len(guesses) < len(alternatives) and all(map(_is_invalid, alternatives)):
+        # No values give a valid object, so the fault is the chart's.
+        return []
+    failed = []
+    for result in guesses:
+        is_doubtful = not is_comparison and result.part.unit.fit is Fit.UNLIKELY and result.gap is None
+        is_new = is_comparison and result.gap is None
+        if (_is_malformed(result) and not is_new) or (is_doubtful and _is_invalid(result)):
+            failed.append(result)
+    return failed
+
+
+def _is_invalid(result: PartResult) -> bool:
+    return all(answer.causes for answer in result.answers.values())
+
+
+def _is_malformed(result: PartResult) -> bool:
+    """Return whether no version could decode an object, for example because a list is a mapping."""
+    outcomes = {(answer.outcome, answer.status) for answer in result.answers.values()}
+    return result.gap is Gap.NO_HEADER or outcomes == {(RequestOutcome.NOT_VALIDATED, HTTPStatus.BAD_REQUEST)}
+
+
+def _name_values(result: PartResult) -> Unjudged:
+    causes = [cause.text for answer in result.answers.values() for cause in answer.causes]
+    error = ": ".join([result.part.title, *causes[-1:]])
+    return Unjudged(Gap.VALUES_FAILED, result.part.unit.values, VALUES_FILE, error)
