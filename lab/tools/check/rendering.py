@@ -90,7 +90,8 @@ def _list_chart_gaps(variants: Sequence[Mapping[str, ChartRendering]]) -> list[U
     if not any(rendering.parts or rendering.error for history in variants for rendering in history.values()):
         return [Unjudged(Gap.EMPTY, first.chart.folder, CHART)]
     failures = list(filter(None, map(_describe_variant, variants)))
-    if any(_has_objects(history) and _get_last(history).job.variant.role is Role.DEPLOYED for history in variants):
+    rendered = [_get_last(history).job.variant for history in variants if _has_objects(history)]
+    if any(variant.role is Role.DEPLOYED and variant.fit is not Fit.UNLIKELY for variant in rendered):
         return [part for part in failures if (part.gap, part.noun) != (Gap.VALUES_FAILED, CHART)]
     if len(failures) == len(variants) and len({part.gap for part in failures}) == 1:
         # All values have failed for one reason, which is thus the chart's.

@@ -21,8 +21,8 @@ def drop_undeployed(results: Sequence[PartResult], *, is_comparison: bool) -> tu
         dropped.update(result.part.key for result in _list_completed_defaults(alternatives))
         for result in _list_failed_guesses(alternatives, is_comparison=is_comparison):
             dropped.add(result.part.key)
-            if result.part.unit.fit is Fit.LIKELY or not _is_malformed(result):
-                gaps.append(_name_values(result))
+            if result.part.unit.fit is not Fit.UNLIKELY or not _is_malformed(result):
+                gaps += _name_values(result)
     pods = [result.part for result in results if isinstance(result.part, PodPart)]
     dropped |= {pod.key for pod in pods if pod.owner in dropped}
     return [result for result in results if result.part.key not in dropped], gaps
@@ -34,7 +34,7 @@ def _identify_template(result: PartResult) -> tuple[object, ...]:
 
 def _list_completed_defaults(alternatives: Sequence[PartResult]) -> list[PartResult]:
     """Return the incomplete objects of the defaults, if their template was judged with deployed values."""
-    judged = [result.part for result in alternatives if result.gap is None]
+    judged = [result.part for result in alternatives if result.gap is None and result.part.unit.fit is not Fit.UNLIKELY]
     if not any(part.unit.values and part.role is Role.DEPLOYED for part in judged):
         return []
     return [result for result in alternatives if result.gap is Gap.INCOMPLETE_BASE and not result.part.unit.values]
@@ -46,13 +46,10 @@ def _list_failed_guesses(alternatives: Sequence[PartResult], *, is_comparison: b
     if len(guesses) < len(alternatives) and all(map(_is_invalid, alternatives)):
         # No values give a valid object, so the fault is the chart's.
         return []
-    failed = []
-    for result in guesses:
-        is_doubtful = not is_comparison and result.part.unit.fit is Fit.UNLIKELY and result.gap is None
-        is_new = is_comparison and result.gap is None
-        if (_is_malformed(result) and not is_new) or (is_doubtful and _is_invalid(result)):
-            failed.append(result)
-    return failed
+    # Without an earlier version, a rejection fails the check too.
+    gaps = (Gap.NO_HEADER, Gap.NOT_VALIDATED) if is_comparison else (Gap.NO_HEADER, Gap.NOT_VALIDATED, None)
+    failing = [result for result in guesses if result.gap in gaps and _is_invalid(result)]
+    return [result for result in failing if _is_malformed(result) or result.part.unit.fit is not Fit.LIKELY]
 
 
 def _is_invalid(result: PartResult) -> bool:
@@ -65,7 +62,8 @@ def _is_malformed(result: PartResult) -> bool:
     return result.gap is Gap.NO_HEADER or outcomes == {(RequestOutcome.NOT_VALIDATED, HTTPStatus.BAD_REQUEST)}
 
 
-def _name_values(result: PartResult) -> Unjudged:
+def _name_values(result: PartResult) -> list[Unjudged]:
     causes = [cause.text for answer in result.answers.values() for cause in answer.causes]
     error = ": ".join([result.part.title, *causes[-1:]])
-    return Unjudged(Gap.VALUES_FAILED, result.part.unit.values, VALUES_FILE, error)
+    files = [result.part.unit.values, *result.part.repeated_with]
+    return [Unjudged(Gap.VALUES_FAILED, file, VALUES_FILE, error) for file in files]

@@ -46,7 +46,7 @@ def add_parts(renderings: Sequence[ChartRendering], selection: InputSelection) -
             if original.unit != part.unit:
                 parts[index] = replace(part, original=original.key)
             if part.unit.values and part.role is Role.DEPLOYED:
-                if part.unit.fit is not Fit.UNLIKELY:
+                if part.unit.fit in (Fit.CERTAIN, Fit.LIKELY):
                     repeated.add(original.key)
                 if original is part:
                     changed.add((part.item.file, part.group_kind))

@@ -7,7 +7,7 @@ A *setting* is the path to a value, such as ``service.port``. Top-level keys tel
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from lab.core.texts import read_if_possible
 from lab.tools.helm.chart import Chart, parse_mapping
@@ -21,18 +21,28 @@ _MENTION = re.compile(r"\.Values\.(\w+(?:\.\w+)*)")
 def rate_fits(path: str, charts: Mapping[str, Chart]) -> dict[str, Fit]:
     """Return the fit of a file for each chart, by its directory.
 
-    Unless the charts together know most of its settings, it is likely for none of them. It is also unlikely for a chart
-    that knows only a part of what another one knows.
+    Unless the charts together know most of its settings, it is unlikely for all. Those below one known path, such as
+    ``resources``, count once. It is also unlikely for a chart whose defaults contradict it, if it suits another one.
     """
     settings = dict(_list_settings(parse_mapping(read_if_possible(path))))
-    known = {folder: _select_known(settings, chart) for folder, chart in charts.items()}
-    unknown = set(settings).difference(*known.values())
-    if unknown and 2 * len(unknown) >= len(settings):
+    matches = {folder: _match_settings(settings, chart) for folder, chart in charts.items()}
+    known_paths = {known for match in matches.values() for known in match.values()}
+    unknown = set(settings).difference(*matches.values())
+    if unknown and len(unknown) >= len(known_paths):
         return dict.fromkeys(charts, Fit.UNLIKELY)
+    suited = {}
+    for folder, match in matches.items():
+        if match and not any(_has_other_shape(*entry, charts[folder].values) for entry in settings.items()):
+            suited[folder] = set(match)
     fits = {}
-    for folder, own in known.items():
-        has_rival = any(own < other for other in known.values())
-        fits[folder] = Fit.UNLIKELY if has_rival else Fit.LIKELY
+    for folder, match in matches.items():
+        rivals = [other for other in suited.values() if other.issuperset(match)]
+        if rivals and folder not in suited:
+            fits[folder] = Fit.UNLIKELY
+        elif any(len(other) > len(match) for other in rivals):
+            fits[folder] = Fit.POSSIBLE
+        else:
+            fits[folder] = Fit.LIKELY
     return fits
 
 
@@ -45,24 +55,26 @@ def _list_settings(values: Mapping[str, object], parent: Setting = ()) -> Iterat
             yield setting, value
 
 
-def _select_known(settings: Mapping[Setting, object], chart: Chart) -> set[Setting]:
-    """Return the settings that are at or below a default, or a path that a template mentions."""
+def _match_settings(settings: Iterable[Setting], chart: Chart) -> dict[Setting, Setting]:
+    """Return the settings that a chart knows, each with the nearest path that its defaults or its templates have."""
     defaults = dict(_list_settings(chart.values))
     paths = {*defaults, *((key,) for key in list_passed_keys(chart))}
     for text in chart.templates.values():
         paths.update(tuple(mention.split(".")) for mention in _MENTION.findall(text))
-    known = set()
-    for setting, value in settings.items():
-        prefixes = [setting[: index + 1] for index in range(len(setting))]
-        if not (paths.isdisjoint(prefixes) or _has_other_shape(setting, value, chart.values)):
-            known.add(setting)
+    known = {}
+    for setting in settings:
+        prefixes = {setting[: index + 1] for index in range(len(setting))}
+        if shared := prefixes & paths:
+            known[setting] = max(shared, key=len)
     return known
 
 
 def _has_other_shape(setting: Setting, value: object, default: object) -> bool:
-    """Return whether a setting has a list in place of a mapping of the defaults, or the reverse."""
+    """Return whether a setting and the defaults disagree about what is a mapping, a list or a scalar."""
     for key in setting:
         if not isinstance(default, dict):
-            return isinstance(default, list)
+            return default is not None
         default = default.get(key)
-    return isinstance(value, list) and isinstance(default, dict)
+    if value is None or default is None:
+        return False
+    return any(isinstance(value, shape) != isinstance(default, shape) for shape in (dict, list))

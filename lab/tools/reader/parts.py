@@ -29,6 +29,8 @@ class Fit(enum.Enum):
     CERTAIN = enum.auto()
     LIKELY = enum.auto()
     """If the rendering fails, the file is named."""
+    POSSIBLE = enum.auto()
+    """Another chart knows more of it. It may be shared, so it is named if the rendering fails."""
     UNLIKELY = enum.auto()
     """The rendering can only add objects. The file is likely for another chart, or else named as unused."""
 

@@ -39,6 +39,8 @@ _TOP_KEY = re.compile(r"^([\w-]+):", re.MULTILINE)
 _HIDDEN = re.compile(r"(?:^|/)\.[^./]")
 _ALL_VALUES = re.compile(r"\.Values(?![.\w])")
 _SELECTED_NAME = re.compile(r'[."]([\w-]+)')
+_VALUES_PATH = re.compile(r"(?:values|\bvalues/(?:[^/]+/)?)[^/]*\.ya?ml$")
+"""Such as ``values-prod.yaml``, ``helm-values/nginx.yaml`` or ``values/prod/nginx.yaml``."""
 _MOST_KEYS = 0.5
 
 
@@ -144,10 +146,9 @@ def list_passed_keys(chart: Chart) -> set[str]:
 
 def may_be_values(path: str, charts: Iterable[Chart]) -> bool:
     """Return whether a file has values by its name, even for a chart from a registry, or by the keys of a chart."""
-    has_name = "values" in Path(path).name or Path(path).parent.name == "values"
-    if has_name:
+    if _VALUES_PATH.search(path):
         return bool(_read_candidate_keys(path))
-    return any(_rate_keys(_read_candidate_keys(path), chart) > _MOST_KEYS for chart in charts)
+    return any(resembles_values(path, chart) and has_key_of(path, chart) for chart in charts)
 
 
 def is_template(text: str) -> bool:
