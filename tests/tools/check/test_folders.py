@@ -54,6 +54,9 @@ LEGACY = (
     + "{{ end }}"
 )
 OFFICE = write_chart(policy=write_policy('{{ required "office is required" .Values.office }}'))
+SWITCH = SETTINGS + "immutable: {{ .Values.fixed }}"
+SWITCHES = write_chart("a", a=SWITCH) | write_chart("b", a=SWITCH)
+UNLIKELY = {"app/values.yaml": "office: 192.0.2.0/24", "values-a.yaml": "office: 192.0.2.1/24\nzone: a\nrack: b"}
 OVERLAY = {
     "base/a.yaml": VALID,
     "base/kustomization.yaml": "resources: [a.yaml]",
@@ -377,7 +380,7 @@ CASES = {
         "NetworkPolicy office with app/values-prod.yaml",
     ),
     "defaults that do not render alone": Case(
-        OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "office is required"
+        OFFICE | {"app/values-prod.yaml": "office: 192.0.2.0/24"}, 0, "Passed: 1 of 1 object", f". {BOTH} --strict"
     ),
     "the values of -f": Case(
         OFFICE | {"app/values.yaml": "office: 192.0.2.0/24", "env/prod.yaml": "office: 192.0.2.1/24"},
@@ -389,7 +392,53 @@ CASES = {
         write_chart(a=f"{SETTINGS}immutable: {{{{ .Values.on }}}}")
         | {"app/values.yaml": "'on': SET_ME", "app/prod.yaml": "'on': true"},
         0,
-        "1 object is an incomplete base",
+        "Passed: 1 of 1 object",
+        f". {BOTH} --strict",
+    ),
+    "defaults that only test values complete": Case(
+        OFFICE | {"app/ci/a.yaml": "office: 192.0.2.0/24"}, 1, "office is required", f". {BOTH} --strict"
+    ),
+    "values that no chart can decode": Case(
+        SWITCHES | {"values-a.yaml": "fixed: maybe"},
+        0,
+        "1 values file not judged. Passed: 2 of 2 objects compared; 1 part",
+    ),
+    "values that no chart can decode, on one version": Case(
+        SWITCHES | {"values-a.yaml": "fixed: maybe"}, 0, "Gaps: 1 values file not judged.", f". {ONE}"
+    ),
+    "broken values beside two charts": Case(SWITCHES | {"values-a.yaml": "fixed: ["}, 1, "Failed: 1 part of"),
+    "a chart that is malformed with any values": Case(
+        SWITCHES | {"a/values.yaml": "fixed: never", "values-a.yaml": "fixed: maybe"}, 1, "never validated"
+    ),
+    "shared values that fail in the section of one chart": Case(
+        SWITCHES | OFFICE | {"values-a.yaml": "fixed: maybe\noffice: 192.0.2.0/24"}, 0, "values-a.yaml: ConfigMap"
+    ),
+    "shared values that fail for the chart that knows fewer": Case(
+        SWITCHES
+        | write_chart("b", a=SETTINGS)
+        | {"b/values.yaml": "fixed: a\nzone: a", "values-a.yaml": "fixed: b\nzone: b"},
+        0,
+        "values-a.yaml: ConfigMap",
+    ),
+    "two values files with one mistake": Case(
+        SWITCHES | dict.fromkeys(["values-a.yaml", "values-b.yaml"], "fixed: maybe"), 0, "2 values files not judged"
+    ),
+    "defaults that only unlikely values complete": Case(
+        OFFICE | {"values-a.yaml": "office: 192.0.2.0/24\nzone: a"}, 0, "office is required"
+    ),
+    "a removed API that unlikely values turn on": Case(
+        write_chart(
+            a=SETTINGS, b="{{ if .Values.zone }}\n" + write_object("CronJob", "a", "batch/v1beta1") + "{{ end }}"
+        )
+        | UNLIKELY
+        | {"app/values.yaml": ""},
+        0,
+        "values-a.yaml: CronJob a",
+    ),
+    "a new rejection with unlikely values": Case(OFFICE | UNLIKELY, 1, NEWLY_REJECTED),
+    "unlikely values on one version": Case(OFFICE | UNLIKELY, 0, "values-a.yaml: NetworkPolicy office", f". {ONE}"),
+    "likely values on one version": Case(
+        OFFICE | UNLIKELY | {"values-a.yaml": "office: 192.0.2.1/24"}, 1, "1 object rejected", f". {ONE}"
     ),
     "test values that repeat deployed ones": Case(
         OFFICE | {"app/ci/a.yaml": "office: 192.0.2.1/24", "app/values-prod.yaml": "office: 192.0.2.1/24"},
@@ -480,6 +529,11 @@ ADDITIONS = [
 ]
 
 
+def read_folder(name):
+    folder = FOLDERS / name
+    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
 @pytest.fixture(scope="module")
 def servers(cache, artifacts):
     require_version(OLD)
@@ -528,8 +582,7 @@ def test_the_exit_code_is_the_verdict(check, name):
 def test_the_whole_output_for_a_folder(check, transcript):
     """The first line of a transcript is the command, which runs in the folder of the same name."""
     command, _, expected = transcript.read_text().partition("\n")
-    folder = transcript.with_suffix("")
-    files = {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    files = read_folder(transcript.stem)
     code, output, _ = check(files, command.removeprefix("$ lab check "))
     if transcript.stem in QUOTING_HELM and not subprocess.getoutput("helm version --short").startswith("v4"):
         pytest.skip("the transcript has the words of helm 4")
@@ -557,6 +610,35 @@ def test_more_input_never_hides_a_new_rejection(check, harmed, additions, has_pa
         files |= {f"input/{name}": text for name, text in SIBLING.items()}
     code, output, _ = check(files | {"input/other.yaml": SETTINGS}, " ".join(["input", BOTH, *sorted(flags)]))
     assert (code, "newly rejected" in output.splitlines()[-1]) == (1, True)
+
+
+WITH_VALUES = ["foreign-values", "required-in-environments", "scaffold", "sibling-values", "values-without-chart"]
+
+
+@pytest.mark.exhaustive
+@settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
+@given(
+    name=st.sampled_from(WITH_VALUES),
+    key=st.sampled_from(["env", "service", "office", "storage"]),
+    value=st.sampled_from(["dark", "[dark]", "{shade: dark}"]),
+    place=st.sampled_from(["values-wiki.yaml", "values/wiki.yaml", "wiki/values-prod.yaml"]),
+    flag=st.sampled_from(["", "--strict"]),
+)
+@example(name="sibling-values", key="env", value="dark", place="values-wiki.yaml", flag="--strict")
+@example(name="foreign-values", key="storage", value="{shade: dark}", place="values-wiki.yaml", flag="")
+def test_an_unrelated_chart_neither_fails_the_check_nor_hides_a_file(check, name, key, value, place, flag):
+    """The chart shares one key with the input, in any shape."""
+
+    def judge(files):
+        below = {f"input/{path}": text for path, text in files.items()}
+        code, output, _ = check(below, f"input {BOTH} --json {flag}")
+        return code, {part["file"] for part in json.loads(output)["not_judged"]}
+
+    shutil.rmtree("input", ignore_errors=True)
+    before = judge(read_folder(name))
+    wiki = write_chart("wiki", a=f"{SETTINGS}data:\n  a: {{{{ toJson .Values.{key} | quote }}}}")
+    values = {"wiki/values.yaml": f"title: a\n{key}: {value}", place: f"title: b\n{key}: {value}"}
+    assert judge(wiki | values) == before
 
 
 def test_the_document_has_the_causes_and_nothing_of_a_secret(check):

@@ -106,6 +106,20 @@ def test_a_file_without_a_key_of_a_chart_is_not_tried_on_it():
     assert list_gaps(source) == [("values-c.yaml", Gap.VALUES_UNUSED)]
 
 
+@pytest.mark.parametrize(
+    ("file", "is_named"),
+    [("helm-values/a.yaml", True), ("values/prod/a.yml", True), ("src/values.json", False), ("ci/jobs.yaml", False)],
+)
+@pytest.mark.parametrize("charts", [{}, SHOP])
+def test_the_name_of_a_values_file_needs_no_chart(charts, file, is_named):
+    assert bool(list_gaps(read(charts | {file: '{"zone": "a"}'}))) == is_named
+
+
+@pytest.mark.parametrize(("text", "is_named"), [("limits: {a: 1, b: 1, c: 1}\nzone: a", True), ("limits: [a]", False)])
+def test_the_settings_below_a_known_path_count_once(text, is_named):
+    assert bool(list_gaps(read(SHOP | {"shop/values.yaml": "limits: {}", "values-a.yaml": text}))) == is_named
+
+
 def test_encrypted_values_beside_two_charts_are_named_once():
     source = read(SHOP | BLOG | {"values-a.yaml": "size: ENC\ntheme: ENC\nsops: {}"})
     assert list_gaps(source) == [("values-a.yaml", Gap.ENCRYPTED)]

@@ -1,0 +1,6 @@
+apiVersion: v1
+kind: Service
+metadata: {name: shop}
+spec:
+  ports:
+  - port: {{ .Values.service.port }}

@@ -1,0 +1,2 @@
+env:
+- {name: TARGET, value: disk}
