@@ -24,7 +24,8 @@ def rate_fits(path: str, charts: Mapping[str, Chart]) -> dict[str, Fit]:
     Unless the charts together know most of its settings, it is unlikely for all. Those below one known path, such as
     ``resources``, count once. It is also unlikely for a chart whose defaults contradict it, if it suits another one.
     """
-    settings = dict(_list_settings(parse_mapping(read_if_possible(path))))
+    values = parse_mapping(read_if_possible(path))
+    settings = {setting: value for setting, value in _list_settings(values) if value != {}}
     matches = {folder: _match_settings(settings, chart) for folder, chart in charts.items()}
     known_paths = {known for match in matches.values() for known in match.values()}
     unknown = set(settings).difference(*matches.values())
