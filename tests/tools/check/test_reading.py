@@ -52,7 +52,7 @@ def render(source):
 
 def test_objects_of_any_kind_have_their_lines_and_keys(read):
     listed = '{"apiVersion": "v1", "kind": "List", "items": [\n{"apiVersion": "a.b/v1", "kind": "C", "metadata": {}}]}'
-    parts = read({"a.yaml": join(SERVICE, SERVICE), "b.json": listed, "values.yaml": "kind: large"}).parts
+    parts = read({"a.yaml": join(SERVICE, SERVICE), "b.json": listed, "sizes.yaml": "kind: large"}).parts
 
     assert describe(parts) == [
         ("Service web (a.yaml:1)", None),
