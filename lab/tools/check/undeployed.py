@@ -14,7 +14,7 @@ from lab.tools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
 
 def drop_undeployed(results: Sequence[PartResult], *, is_comparison: bool) -> tuple[list[PartResult], list[Unjudged]]:
     """Return the other results, and the values files that are named in place of their objects."""
-    dropped = set()
+    dropped: set[str] = set()
     gaps = []
     rendered = [result for result in results if result.part.unit.is_chart]
     for alternatives in group_pairs((_identify_template(result), result) for result in rendered).values():
