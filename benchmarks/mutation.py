@@ -68,7 +68,7 @@ AREAS = {
         },
         ["tests/tools/reader", "tests/tools/check/test_reading.py", "tests/tools/check/test_verdict.py"],
     ),
-    "reproduction": ({"lab.report.reproduction": ["*"]}, ["tests/report/test_reproduction.py"]),
+    "reproduction": ({"lab.report.article.reproduction": ["*"]}, ["tests/report/article/test_reproduction.py"]),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
         ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from lab.core.markdown import strip_markup
-from lab.report import reproduction
 from lab.report.analysis import Analysis
-from lab.report.news import News
-from lab.report.opening import format_opening
-from lab.report.terminal import TextTable, build_effects_tables, build_verdicts_table
+from lab.report.article import reproduction
+from lab.report.ending.news import News
+from lab.report.ending.opening import format_opening
+from lab.report.ending.tables import TextTable, build_effects_tables, build_verdicts_table
 from lab.report.versions import explain_gates
 from lab.terminal import console
 

@@ -43,9 +43,9 @@ def diff(
 ) -> None:
     """Compare two versions, two sets of results, or results and published numbers."""
     from lab.cli.reader import open_results
-    from lab.report import diff as comparison
-    from lab.report import diff_text
-    from lab.report.side_names import load_sides
+    from lab.report.diff import compare as comparison
+    from lab.report.diff import text as diff_text
+    from lab.report.diff.side_names import load_sides
     from lab.results.store import Store
     from lab.terminal.markdown import show_markdown
     from lab.terminal.outline import show_lines
@@ -89,7 +89,7 @@ def diff(
             console.show_line(f"  {command}")
     elif output == "html":
         # The page needs matplotlib, which takes longer to import than a diff takes.
-        from lab.report import page
+        from lab.report.page import html as page
 
         sys.stdout.write(page.render_markdown(text.heading, text.format_markdown()))
     else:

@@ -47,7 +47,7 @@ def summary(
     """
     from lab.cli import closing
     from lab.cli.reader import Refusal, open_results
-    from lab.report.summary_files import read_notes, write_reports
+    from lab.report.summary.files import read_notes, write_reports
 
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
@@ -72,16 +72,16 @@ def summary(
         raise UsageError(f"{store.root} has no valid results; {advice}")
     # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
-        from lab.report import page
+        from lab.report.page import html as page
 
         write_atomically(html, page.render(analyses, grid, read_notes(store)))
     if plots:
-        from lab.report import pictures
+        from lab.report.page import pictures
 
         for name, data in pictures.render_files(analyses[0]).items():
             write_atomically(plots / name, data)
     if junit:
-        from lab.report import ci
+        from lab.report import junit as ci
 
         write_atomically(junit, ci.render_junit(analyses))
     write_reports(reader.experiment, store, analyses, grid)
@@ -96,8 +96,8 @@ def summary(
 
 
 def _check_summary(store: Store, analyses: Sequence[Analysis], grid: ResultGrid[Reading]) -> int:
-    from lab.report import summary_check
-    from lab.report.summary_files import read_notes
+    from lab.report.summary import check as summary_check
+    from lab.report.summary.files import read_notes
 
     path = store.root / "summary.md"
     text = read_text(path) if path.is_file() else ""
@@ -116,7 +116,7 @@ def mention_set_aside(grid: ResultGrid[Reading]) -> None:
 
 def _show_conclusion(analyses: Sequence[Analysis], grid: ResultGrid[Reading], reader: Reader, store: Store) -> None:
     from lab.cli import closing
-    from lab.report import article
+    from lab.report.article import claims as article
     from lab.report.omissions import describe_gaps, describe_omissions
 
     if not analyses:
@@ -194,7 +194,7 @@ def judge(
 ) -> int:
     """Judge all stored results against the current claims. Exit code 4 if a file of your results was changed."""
     from lab.cli.reader import open_results
-    from lab.report.summary_files import write_reports
+    from lab.report.summary.files import write_reports
     from lab.report.versions import REFERENCE
 
     reader, store = open_results(folder, results)

@@ -18,14 +18,14 @@ from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_NODE, Interrupted, LabError, ResultsError, combine_exit_codes
 from lab.observe.warnings import list_pod_warnings
-from lab.report import article
 from lab.report.analysis import Analysis, build_analyses
-from lab.report.ci import render_junit
-from lab.report.news import News
+from lab.report.article import claims as article
+from lab.report.ending.news import News
+from lab.report.ending.tables import build_stage_tables
+from lab.report.junit import render_junit
 from lab.report.omissions import describe_gaps, describe_omissions
-from lab.report.summary import list_notes
-from lab.report.summary_files import format_upgrades, write_reports
-from lab.report.terminal import build_stage_tables
+from lab.report.summary.files import format_upgrades, write_reports
+from lab.report.summary.markdown import list_notes
 from lab.results.grid import ResultGrid
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify

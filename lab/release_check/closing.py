@@ -17,7 +17,7 @@ from lab.release_check.running import locate_log
 from lab.report.changes import shared_cores
 from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, lay_out, summarize
-from lab.report.diff_text import name_values
+from lab.report.diff.text import name_values
 from lab.terminal import console
 from lab.terminal.outline import show_lines
 

@@ -18,7 +18,7 @@ from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment import Experiment
-from lab.report import article
+from lab.report.article import claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
 from lab.results.choice import get_sort_key

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from lab.report.result_line import describe_result
+from lab.report.ending.result_line import describe_result
 from lab.results.reading import Reading
 from lab.runner.lab import Lab
 

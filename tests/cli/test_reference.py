@@ -12,7 +12,7 @@ from lab.claims import history
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, Stamp
 from lab.experiment import TEMPLATES
-from lab.report.ci import REFERENCE_NOTE
+from lab.report.junit import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
 from lab.results.store import Store
 from tests.cli.test_run_command import RUN
@@ -32,7 +32,7 @@ def clone(tmp_path, monkeypatch):
     bundled_results.copy_experiment(folder, stages=("class", "cpu"))
     Repository(folder).squash(1_700_000_000)
     monkeypatch.chdir(folder)
-    monkeypatch.setattr("lab.report.pictures.render_file", lambda *_: b"<svg/>")
+    monkeypatch.setattr("lab.report.page.pictures.render_file", lambda *_: b"<svg/>")
     return folder
 
 

@@ -26,7 +26,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
 from lab.release_check.claims import compare_claims
 from lab.release_check.jobs import plan_jobs
-from lab.report.ci import REFERENCE_NOTE
+from lab.report.junit import REFERENCE_NOTE
 from lab.results.store import Store
 from tests.cli.conftest import CLAIM, POD, TEXTS
 from tests.conftest import ROOT

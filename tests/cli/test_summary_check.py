@@ -9,7 +9,8 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK
-from lab.report import summary, summary_check
+from lab.report.summary import check as summary_check
+from lab.report.summary import markdown as summary
 from lab.results.store import Store
 from tests.conftest import ROOT
 

@@ -23,13 +23,20 @@ from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
-from lab.report import ci, diff, diff_text, export, page, pictures, summary, terminal
+from lab.report import export
+from lab.report import junit as ci
 from lab.report.analysis import Analysis, build_analyses, format_versions
-from lab.report.news import News
+from lab.report.diff import compare as diff
+from lab.report.diff import text as diff_text
+from lab.report.diff.quantities import classify_change
+from lab.report.diff.side_names import load_sides
+from lab.report.diff.sides import load_published
+from lab.report.ending import tables as terminal
+from lab.report.ending.news import News
 from lab.report.omissions import describe_mixed
-from lab.report.quantities import classify_change
-from lab.report.side_names import load_sides
-from lab.report.sides import load_published
+from lab.report.page import html as page
+from lab.report.page import pictures
+from lab.report.summary import markdown as summary
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION

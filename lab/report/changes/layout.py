@@ -14,8 +14,8 @@ from lab.core.texts import printable
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry
 from lab.report.changes.wording import choose_example, describe_sent, format_whole, join_names, write_title
-from lab.report.quantities import Quantity
-from lab.report.subjects import NODE
+from lab.report.diff.quantities import Quantity
+from lab.report.diff.subjects import NODE
 
 HEADINGS = {
     Effect.REJECTED: "Newly rejected",

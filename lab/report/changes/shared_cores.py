@@ -17,7 +17,7 @@ from lab.core.formatting import count
 from lab.core.model import ParseError
 from lab.observe.starvation import Waits
 from lab.report.changes.wording import join_names
-from lab.report.quantities import Quantity, classify_change
+from lab.report.diff.quantities import Quantity, classify_change
 from lab.report.reruns import plan_reruns
 from lab.results.reading import Reading
 from lab.stages.common.declarations import Rule

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from lab.answers.paths import follow
 from lab.core.texts import read_if_possible
 from lab.manifest.read import KeyPath
-from lab.report.subjects import Subject
+from lab.report.diff.subjects import Subject
 from lab.tools.reader.parts import ObjectPart, PodPart, is_secret
 
 

@@ -12,8 +12,9 @@ import pytest
 from lab.cli.main import main
 from lab.cli.reader import open_results
 from lab.core.version import Version
-from lab.report import diff, diff_text
-from lab.report.side_names import load_sides
+from lab.report.diff import compare as diff
+from lab.report.diff import text as diff_text
+from lab.report.diff.side_names import load_sides
 from lab.results.store import Store
 from lab.terminal import console
 from tests.conftest import ROOT

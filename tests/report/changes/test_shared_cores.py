@@ -8,10 +8,11 @@ import pytest
 
 from lab.cli.reader import open_results
 from lab.core.model import Cell, Gate
-from lab.report import diff, diff_text
 from lab.report.changes import shared_cores
 from lab.report.changes.shared_cores import format_commands
-from lab.report.side_names import load_sides
+from lab.report.diff import compare as diff
+from lab.report.diff import text as diff_text
+from lab.report.diff.side_names import load_sides
 from lab.results.reading import Reading
 from tests.conftest import ROOT
 from tests.report.changes.test_reference import read_diff, run_diff

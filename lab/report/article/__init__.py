@@ -1,0 +1,1 @@
+"""Compare the bundled experiment's results with the article."""

@@ -1,0 +1,164 @@
+"""Say which of the article's five findings were reproduced. Only the verdicts of the bundled claims decide."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.claims.language import applies
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, Verdict
+from lab.report.analysis import Analysis, get_worst
+from lab.report.article import claims as article
+from lab.report.article import values as article_values
+from lab.report.article.remarks import join_with_and
+from lab.report.versions import name_in_sentence
+from lab.results.reading import Reading
+
+CellsByStage = Mapping[str, Sequence[Cell]]
+PASSING = (Verdict.HELD, Verdict.MISSED)
+"""A claim that missed its prediction is not falsified, so its effect is there."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result:
+    """The worst verdict of a finding's claims in a cell. It is None if the pods or claims are not the article's."""
+
+    stage: str
+    cell: Cell
+    verdict: Verdict | None
+
+
+def describe_for_report(analysis: Analysis) -> str:
+    """Return the paragraph of the summary and the page, or an empty string if the results are not about the article."""
+    # The reference leaves out what the user has measured, and must not answer for what the user has not.
+    if analysis.supplements_own_results:
+        return ""
+    sentences = list_sentences(analysis)
+    if not sentences:
+        return ""
+    answer, *others = sentences
+    return " ".join([f"**{answer}**", *others, *_list_misses(analysis), f"The article is *{article.TITLE}*."])
+
+
+def list_sentences(analysis: Analysis) -> list[str]:
+    """Return the answer, the worst news first, and then what it leaves open.
+
+    Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
+    """
+    results = _list_results(analysis)
+    digests = {claim.digest for finding in article.FINDINGS for claim in article.list_claims(finding)}
+    has_own_pods = not any(article_values.has_same_pods(analysis.group.tables[result.stage]) for result in results)
+    if has_own_pods or digests.isdisjoint(claim.digest for claim in analysis.claims):
+        return []
+    with_bug = [result for result in results if article.has_bug(result.cell)]
+    with_fix = [result for result in results if article.has_fix(result.cell)]
+    falsified = _select(results, Verdict.FALSIFIED)
+    reproduced = _select(with_bug, *PASSING)
+    fixed = _select(with_fix, *PASSING)
+    measured = len(falsified.keys() | {result.stage for result in with_bug})
+    sentences = _state_answer(falsified, reproduced, measured) if with_bug or falsified or not fixed else []
+    if not falsified and _repeats_stages(fixed, reproduced):
+        stages = "stage" if len(fixed) == 1 else "stages"
+        versions = _name_common_versions(fixed)
+        sentences.append(f"In the same {stages}, its results with the fix were reproduced on {versions}.")
+    elif fixed:
+        owner = "Its" if sentences else "The article's"
+        sentences.append(f"{owner} results with the fix were reproduced{_locate(fixed)}.")
+    if unknown := _select(results, Verdict.UNKNOWN):
+        sentences.append(f"Unknown: {_name(unknown)}.")
+    if edited := _select(results, None):
+        sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
+    cells = [cell for group in analysis.groups_of_owner for cell in group.cells]
+    if not analysis.is_partial and not any(map(article.has_bug, cells)):
+        sentences.append("No version with the bug was measured.")
+    return sentences
+
+
+def _list_results(analysis: Analysis) -> list[Result]:
+    counted = [attempt for attempt in analysis.group.attempts if attempt.is_counted and not attempt.quick]
+    attempts = {(attempt.stage, attempt.cell): attempt for attempt in counted}
+    cells = [cell for cell in analysis.ordered_cells if article.has_bug(cell) or article.has_fix(cell)]
+    results = []
+    for finding in article.FINDINGS:
+        for cell in cells:
+            if attempt := attempts.get((finding.stage, cell)):
+                has_same_pods = article_values.has_same_pods(analysis.group.tables[finding.stage])
+                verdict = _judge(finding, attempt) if has_same_pods else None
+                results.append(Result(stage=finding.stage, cell=cell, verdict=verdict))
+    return results
+
+
+def _judge(finding: article.Finding, attempt: Reading) -> Verdict | None:
+    verdicts = {(judgement.claim, judgement.claim_digest): judgement.verdict for judgement in attempt.judgements}
+    keys = [(claim.id, claim.digest) for claim in article.list_claims(finding) if applies(claim, attempt.cell)]
+    if any(key not in verdicts for key in keys):
+        return None
+    return get_worst(verdicts[key] for key in keys)
+
+
+def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByStage:
+    return group_pairs((result.stage, result.cell) for result in results if result.verdict in verdicts)
+
+
+def _state_answer(falsified: CellsByStage, reproduced: CellsByStage, measured: int) -> list[str]:
+    if falsified:
+        sentences = [f"{_count(falsified, measured)} not reproduced{_locate(falsified)}."]
+        if reproduced:
+            sentences.append(f"Reproduced: {_name(reproduced)}.")
+        return sentences
+    if reproduced:
+        return [f"{_count(reproduced, measured)} reproduced{_locate(reproduced)}."]
+    return ["These results cannot tell whether the article's five findings hold."]
+
+
+def _count(cells_by_stage: CellsByStage, measured: int) -> str:
+    """Begin a sentence about some of the findings that were measured. The others are neither reproduced nor lost."""
+    number = len(cells_by_stage)
+    verb = "was" if number == 1 else "were"
+    if number == len(article.FINDINGS):
+        return "All five findings of the article were"
+    if measured == len(article.FINDINGS):
+        return f"{number} of the article's five findings {verb}"
+    if measured == 1:
+        return "The one measured finding of the article was"
+    if number == measured:
+        return f"The {measured} measured findings of the article were"
+    return f"{number} of the {measured} measured findings of the article {verb}"
+
+
+def _locate(cells_by_stage: CellsByStage) -> str:
+    """Continue a sentence with the versions, and with the stages unless all five have the same versions."""
+    versions = _name_common_versions(cells_by_stage)
+    if len(cells_by_stage) == len(article.FINDINGS) and versions:
+        return f" on {versions}"
+    return f": {_name(cells_by_stage)}"
+
+
+def _repeats_stages(fixed: CellsByStage, reproduced: CellsByStage) -> bool:
+    """Return whether the sentence about the fix would list the stages that the answer has just listed."""
+    is_partial = len(fixed) < len(article.FINDINGS)
+    return is_partial and fixed.keys() == reproduced.keys() and bool(_name_common_versions(fixed))
+
+
+def _name_common_versions(cells_by_stage: CellsByStage) -> str:
+    """Name the versions if every stage has the same ones, or return an empty string."""
+    versions = {_name_versions(cells) for cells in cells_by_stage.values()}
+    return versions.pop() if len(versions) == 1 else ""
+
+
+def _name(cells_by_stage: CellsByStage) -> str:
+    by_versions = group_pairs((_name_versions(cells), stage) for stage, cells in cells_by_stage.items())
+    return "; ".join(f"{join_with_and(stages)} on {versions}" for versions, stages in by_versions.items())
+
+
+def _name_versions(cells: Sequence[Cell]) -> str:
+    return join_with_and([name_in_sentence(cell) for cell in cells])
+
+
+def _list_misses(analysis: Analysis) -> list[str]:
+    missed = _select(_list_results(analysis), Verdict.MISSED)
+    if not missed:
+        return []
+    in_words = {f"the {stage} stage": cells for stage, cells in missed.items()}
+    return [f"A prediction was missed, but not falsified, in {_name(in_words)}."]

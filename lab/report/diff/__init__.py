@@ -1,0 +1,1 @@
+"""`lab diff`: two sides, what differs between them, and its text."""

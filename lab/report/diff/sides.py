@@ -1,0 +1,204 @@
+"""One side of `lab diff`: the values of stored attempts, or those of a TOML file of published values."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from lab.claims import expressions
+from lab.core.model import Cell
+from lab.observe.raw_lines import RawLine
+from lab.report.analysis import SIGNS, Analysis
+from lab.report.diff.published import Key, Point, read_published
+from lab.report.versions import REFERENCE
+from lab.results.contrast import get_parameters
+from lab.results.reading import Reading
+from lab.stages import by_name
+from lab.stages.common.contract import Stage
+from lab.stages.common.declarations import SAMPLED, SECONDS, Rule, Value
+
+
+class EffectValue(NamedTuple):
+    """An effect's text, and whether it is good (None if neutral)."""
+
+    text: str
+    good: bool | None
+    stage: str
+    is_reference: bool = False
+    times: frozenset[str] = frozenset()
+    """The names of the times that it is computed from."""
+
+    def format(self) -> str:
+        """Return the text after its sign."""
+        return SIGNS[self.good] + self.text
+
+
+class Description(NamedTuple):
+    """These parts of a :class:`lab.stages.common.declarations.Value`."""
+
+    subject: str = ""
+    source: RawLine = ""
+    step: str = ""
+    owner: str = ""
+    time_name: str = ""
+    """If it is a time in seconds, its name in claims, or else its label."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CellResults:
+    """One side's data points, units and effects for a cell."""
+
+    cell: Cell
+    points: Mapping[Key, Sequence[Point]]
+    units: Mapping[Key, str] = field(default_factory=dict)
+    rules: Mapping[Key, Rule] = field(default_factory=dict)
+    descriptions: Mapping[Key, Description] = field(default_factory=dict)
+    effects: Mapping[str, EffectValue] = field(default_factory=dict)
+    attempts: Mapping[str, Reading] = field(default_factory=dict)
+    """By stage. Published values have none."""
+    repetitions: Mapping[str, int] = field(default_factory=dict)
+    """By stage."""
+
+    @property
+    def reference_stages(self) -> set[str]:
+        """The stages whose values came with the lab."""
+        return {stage for stage, attempt in self.attempts.items() if attempt.is_reference}
+
+    def drop_stages(self, stages: Set[str]) -> CellResults:
+        """Return the results of the other stages."""
+        return replace(
+            self,
+            points={key: points for key, points in self.points.items() if key[0] not in stages},
+            effects={label: effect for label, effect in self.effects.items() if effect.stage not in stages},
+            attempts={stage: attempt for stage, attempt in self.attempts.items() if stage not in stages},
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Side:
+    """One side of a diff. ``inputs`` are its environment facts and parameters, by the names of a published file."""
+
+    name: str
+    cells: Sequence[CellResults]
+    inputs: Mapping[str, str]
+    is_published: bool = False
+    origins: Sequence[str] = ()
+    """Sentences that say who measured the values, when and where."""
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether all values came with the lab."""
+        return not self.is_published and all(cell.reference_stages == cell.attempts.keys() for cell in self.cells)
+
+    @property
+    def stages(self) -> set[str]:
+        """The stages of its attempts."""
+        return {stage for cell in self.cells for stage in cell.attempts}
+
+    @property
+    def measurements(self) -> set[tuple[Cell, str, str]]:
+        """What identifies its attempts, in whichever folder they are."""
+        return {attempt.measurement for cell in self.cells for attempt in cell.attempts.values()}
+
+    @property
+    def title(self) -> str:
+        """The name, marked if all values came with the lab."""
+        return f"{self.name} {REFERENCE}" if self.is_reference else self.name
+
+
+def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -> Side:
+    """Collect the results of some cells from the analyses of one environment."""
+    attempts = _list_attempts(analyses, cells)
+    observed = [attempt for attempt in attempts if attempt.observation is not None]
+    inputs = dict(analyses[0].group.facts)
+    for attempt in observed:
+        inputs |= get_parameters(attempt)
+    measured = []
+    for cell in cells:
+        results = replace(
+            _collect_points(cell, observed, analyses[0].stages),
+            effects=_collect_effects(cell, analyses),
+            attempts={attempt.stage: attempt for attempt in attempts if attempt.cell.name == cell.name},
+        )
+        measured.append(results)
+    used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
+    origins = dict.fromkeys(analysis.describe_run() for analysis in used)
+    return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
+
+
+def build_attempt_side(attempt: Reading) -> Side:
+    """Collect the values of one attempt."""
+    results = _collect_points(attempt.cell, [attempt], by_name)
+    cell = replace(results, attempts={attempt.stage: attempt})
+    return Side(name=attempt.cell.label, cells=[cell], inputs={})
+
+
+def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[Reading]:
+    """Return the attempts of some cells, in the order of the stages."""
+    names = {cell.name for cell in cells}
+    attempts = []
+    for stage in analyses[0].stages:
+        for analysis in analyses:
+            if table := analysis.group.tables.get(stage):
+                attempts += [attempt for attempt in table.attempts if attempt.cell.name in names]
+    return attempts
+
+
+def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> CellResults:
+    points: dict[Key, list[Point]] = {}
+    units: dict[Key, str] = {}
+    rules: dict[Key, Rule] = {}
+    descriptions: dict[Key, Description] = {}
+    repetitions: dict[str, int] = {}
+    for attempt in attempts:
+        if attempt.cell.name != cell.name or attempt.observation is None:
+            continue
+        for value in stages[attempt.stage].values(attempt.observation):
+            if value.value is None or not value.rule.is_compared:
+                continue
+            key = (attempt.stage, value.pod, value.quantity)
+            points.setdefault(key, []).append(value.value)
+            units[key] = value.unit or units.get(key, "")
+            descriptions[key] = _describe(value)
+            # A logged time has no rule of its own.
+            is_sample = descriptions[key].time_name and len(set(points[key])) > 1 and not value.rule.is_sampled
+            rules[key] = SAMPLED if is_sample else value.rule
+            repetitions[attempt.stage] = max(repetitions.get(attempt.stage, 1), len(points[key]))
+    return CellResults(
+        cell=cell, points=points, units=units, rules=rules, descriptions=descriptions, repetitions=repetitions
+    )
+
+
+def _describe(value: Value) -> Description:
+    time_name = (value.key or value.name or value.label) if value.is_time else ""
+    return Description(value.subject, value.source, value.step, value.owner, time_name)
+
+
+def _collect_effects(cell: Cell, analyses: Sequence[Analysis]) -> dict[str, EffectValue]:
+    effects = {}
+    for analysis in analyses:
+        if cell not in analysis.group.cells:
+            continue
+        shown = {claim.effect.label: claim.effect.show for claim in analysis.claims if claim.effect}
+        for row in analysis.effects([cell]):
+            text, good = row.texts[0]
+            times = _list_times(shown[row.label])
+            effects[row.label] = EffectValue(text, good, row.stage, analysis.group.is_reference, times)
+    return effects
+
+
+def _list_times(expression: str) -> frozenset[str]:
+    nodes = list(ast.walk(expressions.compile_expression(expression)))
+    names = [node.attr for node in nodes if isinstance(node, ast.Attribute)]
+    names += [str(node.value) for node in nodes if isinstance(node, ast.Constant)]
+    return frozenset(name for name in names if name.endswith(SECONDS))
+
+
+def load_published(path: Path) -> Side:
+    """Load a file of published values."""
+    file = read_published(path)
+    cells = [CellResults(cell=cell, points=points) for cell, points in file.cells.items()]
+    return Side(name=file.name, cells=cells, inputs=file.inputs, is_published=True)

@@ -1,0 +1,1 @@
+"""What the terminal shows when a stage or a command ends."""

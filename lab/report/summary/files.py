@@ -1,0 +1,47 @@
+"""Write the reports that are kept next to the results: ``summary.md``, its charts and ``upgrade.md``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.core.files import write_atomically
+from lab.core.texts import read_text
+from lab.experiment import Experiment
+from lab.report.analysis import Analysis
+from lab.report.summary import check as summary_check
+from lab.report.summary.chart_files import update_charts
+from lab.report.versions import REFERENCE
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
+from lab.results.store import Store
+from lab.stages import by_name
+
+
+def write_reports(
+    experiment: Experiment, store: Store, analyses: Sequence[Analysis], grid: ResultGrid[Reading]
+) -> None:
+    """Write all reports to the results folder."""
+    if analyses:
+        update_charts(store.root, analyses[0])
+    if upgrades := format_upgrades(grid.attempts, experiment):
+        write_atomically(store.root / "upgrade.md", upgrades)
+    summary = summary_check.render_marked(analyses, grid, read_notes(store))
+    write_atomically(store.root / "summary.md", summary)
+
+
+def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
+    """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
+    text = ""
+    for attempt in attempts:
+        if attempt.observation is None:
+            continue
+        if table := by_name[attempt.stage].format_upgrades(attempt.observation, experiment.labels):
+            label = f"{attempt.cell.label} {REFERENCE}" if attempt.is_reference else attempt.cell.label
+            text += f"{table}From {label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
+    return text
+
+
+def read_notes(store: Store) -> str:
+    """Return the user's ``notes.md``, or an empty string."""
+    notes = store.root / "notes.md"
+    return read_text(notes) if notes.is_file() else ""

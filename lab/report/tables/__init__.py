@@ -1,0 +1,1 @@
+"""The stages' tables for several versions, which all reports share."""

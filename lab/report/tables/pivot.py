@@ -1,0 +1,246 @@
+"""Merge the tables that a stage describes for each version into grids, in which versions that agree appear once."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import TypeVar, get_args
+
+from lab.claims.reads import list_words
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell
+from lab.report.analysis import Analysis
+from lab.report.article import claims as article
+from lab.report.article import values as article_values
+from lab.report.diff.published import Points
+from lab.report.tables import evidence
+from lab.report.tables.grids import Column, Grid, fits_page
+from lab.report.versions import name_cells
+from lab.results.reading import Reading
+from lab.stages.common.tables import UNKNOWN, Entry, Section, Table
+
+Key = TypeVar("Key")
+Row = tuple[str, ...]
+ALL_VERSIONS = "all"
+EVERY_VERSION = "every version"
+SHARED_CORES = "A difference in time need not come from the version, because nodes can share cores"
+FEW_COLUMNS = 4
+
+
+def build_all_grids(analysis: Analysis) -> dict[str, dict[Section, list[Grid]]]:
+    """Return the grids of every measured stage."""
+    return {stage: build_grids(analysis, stage) for stage in analysis.measured_stages}
+
+
+def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
+    """Return the grids of a stage, for every section."""
+    tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}
+    comparison = analysis.group.tables[stage]
+    has_same_pods = article_values.has_same_pods(comparison)
+    for attempt in comparison.attempts:
+        if attempt.observation is None:
+            continue
+        points = article_values.get_points(attempt.cell) if has_same_pods else {}
+        stage_tables = _list_tables(analysis, stage, attempt.observation)
+        if stage == "class" and article.get_subject(analysis.claims):
+            stage_tables = [*stage_tables, evidence.build_gates_table(attempt)]
+        for table in stage_tables:
+            if not attempt.is_complete and _has_no_result(table, attempt, analysis):
+                continue
+            by_cell = tables.setdefault((table.section, table.index), {})
+            by_cell[attempt.cell] = _add_published(table, stage, points)
+    grids: dict[Section, list[Grid]] = {section: [] for section in get_args(Section)}
+    for (section, _), by_cell in tables.items():
+        grid = merge_tables(by_cell, analysis.group.cells)
+        if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
+            advice = analysis.suggest_measuring_alone(list(by_cell), stage)
+            sentences = filter(None, [grid.caption, SHARED_CORES, advice.removesuffix(".")])
+            grid = replace(grid, caption=". ".join(sentences))
+        if grid.columns:
+            grids[section].append(grid)
+    return grids
+
+
+def _has_no_result(table: Table, attempt: Reading, analysis: Analysis) -> bool:
+    """Return whether a table would only repeat that a stage has failed."""
+    if table.section == "diagnostics":
+        return False
+    values = analysis.stages[attempt.stage].values(attempt.observation)
+    return all(value.value is None for value in values) or all(entry.text == UNKNOWN for entry in table.entries)
+
+
+def _add_published(table: Table, stage: str, points: Points) -> Table:
+    entries = []
+    for entry in table.entries:
+        subject = entry.subject
+        published = points.get((stage, subject.pod, subject.quantity), ()) if subject else ()
+        entries.append(replace(entry, published=tuple(published)))
+    return replace(table, entries=entries)
+
+
+def _list_tables(analysis: Analysis, name: str, observation: object) -> list[Table]:
+    stage = analysis.stages[name]
+    if stage.tables_for_claims is None:
+        return stage.tables(observation, analysis.labels)
+    claimed: set[str] = set()
+    for claim in analysis.claims:
+        if claim.stage == name:
+            claimed |= list_words(claim)
+    return stage.tables_for_claims(observation, analysis.labels, claimed)
+
+
+def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
+    """Merge the versions of one table. ``known`` are all cells of the report."""
+    first = next(iter(tables.values()))
+    entries = _resolve_tones(_drop_defaults(tables))
+    grid = Grid(index=first.index, keys=_order_rows(tables), columns=[], caption=first.caption)
+    if len(tables) < len(known):
+        grid = replace(grid, default_versions=name_cells(list(tables), known))
+    if first.has_versions_in_rows:
+        return _put_versions_in_rows(grid, entries, known)
+    if len(known) > 1 and not grid.default_versions:
+        grid = replace(grid, default_versions=EVERY_VERSION)
+    # A cell with changed feature gates is a control, which gets a column of its own if there are few.
+    with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
+    if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):
+        return with_controls
+    return _put_versions_in_columns(grid, entries, known, gates_apart=False)
+
+
+def _drop_defaults(tables: Mapping[Cell, Table]) -> dict[Cell, list[Entry]]:
+    """Return the entries without the rows and columns that have only defaults."""
+    notable = [entry for entry in _list_entries(tables) if not entry.is_default]
+    rows = {entry.row for entry in notable}
+    titles = {entry.column for entry in notable}
+    kept = {}
+    for cell, table in tables.items():
+        kept[cell] = [entry for entry in table.entries if entry.row in rows and entry.column in titles]
+    return kept
+
+
+def _list_entries(tables: Mapping[Cell, Table]) -> list[Entry]:
+    entries: list[Entry] = []
+    for table in tables.values():
+        entries.extend(table.entries)
+    return entries
+
+
+def _order_rows(tables: Mapping[Cell, Table]) -> list[Row]:
+    """Return the rows. One that only a later version has belongs with the others of its first name."""
+    entries = _list_entries(tables)
+    first_names = list(dict.fromkeys(entry.row[0] for entry in entries))
+    rows = dict.fromkeys(entry.row for entry in entries if not entry.is_default)
+    return sorted(rows, key=lambda row: first_names.index(row[0]))
+
+
+def _resolve_tones(entries: Mapping[Cell, Sequence[Entry]]) -> dict[Cell, list[Entry]]:
+    """Decide ``bad-if-changed``: such an entry is bad if a version without that tone has another value."""
+    references: dict[tuple[Row, str], list[Entry]] = {}
+    for listed in entries.values():
+        for entry in listed:
+            if entry.is_known and not entry.tone:
+                references.setdefault((entry.row, entry.column), []).append(entry)
+
+    def resolve(entry: Entry) -> Entry:
+        if entry.tone != "bad-if-changed":
+            return entry
+        others = references.get((entry.row, entry.column), [])
+        is_changed = entry.is_known and any(not entry.agrees_with(other) for other in others)
+        return replace(entry, tone="bad" if is_changed else "")
+
+    return {cell: list(map(resolve, listed)) for cell, listed in entries.items()}
+
+
+def _put_versions_in_columns(
+    grid: Grid, entries: Mapping[Cell, Sequence[Entry]], known: Sequence[Cell], *, gates_apart: bool
+) -> Grid:
+    by_title: dict[str, dict[Cell, dict[Row, Entry]]] = {}
+    for cell, listed in entries.items():
+        for entry in listed:
+            by_cell = by_title.setdefault(entry.column, {})
+            by_row = by_cell.setdefault(cell, {})
+            by_row[entry.row] = entry
+    columns = []
+    for title, by_cell in by_title.items():
+        groups = _group_agreeing(by_cell)
+        if len(by_title) > 1 and groups == [list(entries)]:
+            merged = _merge_entries(list(by_cell.values()))
+            columns.append(Column(title, "", merged))
+            continue
+        if gates_apart and len(groups) > 1:
+            groups = _separate_gates(groups)
+        for cells in groups:
+            merged = _merge_entries([by_cell[cell] for cell in cells])
+            is_everywhere = len(known) > 1 and cells == list(known)
+            versions = EVERY_VERSION if is_everywhere else name_cells(cells, known, ";\n")
+            columns.append(Column(title, versions, merged))
+    return replace(grid, columns=columns)
+
+
+def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], known: Sequence[Cell]) -> Grid:
+    by_row: dict[Row, dict[Cell, dict[str, Entry]]] = {}
+    by_title: dict[str, dict[Row, Entry]] = {}
+    for cell, listed in entries.items():
+        for entry in listed:
+            by_cell = by_row.setdefault(entry.row, {})
+            by_column = by_cell.setdefault(cell, {})
+            by_column[entry.column] = entry
+            by_title.setdefault(entry.column, {})
+    everywhere = list(entries)
+    groups = {row: _group_agreeing(by_row[row]) for row in grid.keys}
+    do_versions_differ = any(row_groups != [everywhere] for row_groups in groups.values())
+    keys = []
+    for row, row_groups in groups.items():
+        for cells in row_groups:
+            versions = ALL_VERSIONS if cells == list(known) else name_cells(cells, known)
+            key = (*row, versions) if do_versions_differ else row
+            keys.append(key)
+            merged = _merge_entries([by_row[row][cell] for cell in cells])
+            for title, entry in merged.items():
+                by_title[title][key] = replace(entry, row=key)
+    columns = [Column(title, "", by_key) for title, by_key in by_title.items()]
+    if do_versions_differ:
+        return replace(grid, index=(*grid.index, "Versions"), keys=keys, columns=columns, default_versions="")
+    return replace(grid, columns=columns)
+
+
+def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Cell]]:
+    """Group the cells so that any two of a group agree in every entry."""
+
+    def agree(first: Mapping[Key, Entry], second: Mapping[Key, Entry]) -> bool:
+        if first.keys() != second.keys():
+            return False
+        return all(first[key].agrees_with(second[key]) for key in first)
+
+    groups: list[list[Cell]] = []
+    for cell, entries in by_cell.items():
+        for group in groups:
+            if all(agree(entries, by_cell[member]) for member in group):
+                group.append(cell)
+                break
+        else:
+            groups.append([cell])
+    return groups
+
+
+def _separate_gates(groups: Sequence[Sequence[Cell]]) -> list[list[Cell]]:
+    """Split the groups by their feature gates. Those with default gates come first."""
+    parts: list[list[Cell]] = []
+    for cells in groups:
+        by_gates = group_pairs((cell.changes, cell) for cell in cells)
+        parts.extend(by_gates.values())
+    return sorted(parts, key=lambda cells: cells[0].changes)
+
+
+def _merge_entries(versions: Sequence[Mapping[Key, Entry]]) -> dict[Key, Entry]:
+    """Merge the entries of versions that agree. Measurements become a range, and only a common tone remains."""
+    merged = {}
+    for key, first in versions[0].items():
+        entries = [version[key] for version in versions]
+        values = [entry.measurement.value for entry in entries if entry.measurement]
+        text = first.measurement.format(values) if first.measurement else first.text
+        tone = first.tone if all(entry.tone == first.tone for entry in entries) else ""
+        published = tuple(chain.from_iterable(entry.published for entry in entries))
+        merged[key] = replace(first, text=text, tone=tone, published=published)
+    return merged

@@ -1,0 +1,189 @@
+"""The sentences that say which of the article's five findings were reproduced."""
+
+import html
+from dataclasses import replace
+
+import pytest
+
+from lab.claims import history
+from lab.core.model import Verdict
+from lab.experiment import Experiment
+from lab.report.analysis import build_analyses
+from lab.report.article import claims as article
+from lab.report.article.reproduction import describe_for_report, list_sentences
+from lab.report.omissions import describe_gaps
+from lab.report.page import html as page
+from lab.report.summary import markdown as summary
+from lab.results.grid import build_grid
+from lab.results.reading import read_all
+from lab.results.tables import group_attempts
+from tests.conftest import ROOT
+from tests.helpers import bundled_results
+
+EXPERIMENT = Experiment.load(ROOT)
+CLAIMS = history.read(ROOT / "CLAIM.md")
+AFFECTED = "v1.34.12"
+FIXED = "v1.37.1"
+FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
+ALL_FIVE = "All five findings of the article were reproduced on v1.34.12."
+WITH_FIX = "Its results with the fix were reproduced on v1.37.1."
+WITHOUT_CPU = "class, kernel, quota and eviction"
+
+
+@pytest.fixture(scope="module")
+def reference():
+    return read_all(bundled_results.list_attempts(), CLAIMS)
+
+
+def measure(reference, *labels, stage=None):
+    """Return attempts of the reference as if the user had measured them."""
+    chosen = [reading for reading in reference if reading.cell.label in labels and stage in (None, reading.stage)]
+    return [replace(reading, run_id="20270101T000000Z-0000", is_reference=False) for reading in chosen]
+
+
+def change(readings, label, claim, **fields):
+    changed = []
+    for reading in readings:
+        judgements = []
+        for judgement in reading.judgements:
+            is_chosen = (reading.cell.label, judgement.claim) == (label, claim)
+            judgements.append(replace(judgement, **fields) if is_chosen else judgement)
+        changed.append(replace(reading, judgements=tuple(judgements)))
+    return changed
+
+
+def analyse(readings):
+    selection = build_grid(readings, EXPERIMENT)
+    return build_analyses(selection.groups, CLAIMS.claims, EXPERIMENT), selection
+
+
+def say(readings):
+    analyses, _ = analyse(readings)
+    return list_sentences(analyses[0])
+
+
+def test_each_finding_names_bundled_claims_of_its_stage():
+    for finding in article.FINDINGS:
+        claims = article.list_claims(finding)
+        assert {(claim.id, claim.stage) for claim in claims} == {(name, finding.stage) for name in finding.claims}
+
+
+def test_five_findings(reference):
+    assert say(measure(reference, AFFECTED, FIXED)) == [ALL_FIVE, WITH_FIX]
+
+
+def test_five_findings_on_different_versions_are_not_credited_to_one(reference):
+    without_cpu = [reading for reading in measure(reference, AFFECTED) if reading.stage != "cpu"]
+    only_cpu = measure(reference, "v1.36.5", stage="cpu")
+    assert say(without_cpu + only_cpu) == [
+        f"All five findings of the article were reproduced: {WITHOUT_CPU} on v1.34.12; cpu on v1.36.5."
+    ]
+
+
+def test_the_summary_explains_a_gate_of_the_answer_before_the_table(reference):
+    text = summary.render(*analyse(measure(reference, FIX_OFF, FIXED)))
+    parts = ["reproduced on v1.37.1 (fix off).", '"fix off" means', "What happens"]
+    assert sorted(parts, key=text.index) == parts
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report):
+    text = html.unescape(report.render(*analyse(measure(reference, "v1.36.5", FIXED))))
+    parts = [
+        "All five findings of the article were reproduced on v1.36.5.",
+        "A prediction was missed, but not falsified, in the cpu stage on v1.36.5.",
+        article.TITLE,
+        "What happens",
+    ]
+    assert sorted(parts, key=text.index) == parts
+
+
+def test_a_falsified_finding_comes_first(reference):
+    readings = change(measure(reference, AFFECTED, FIXED), AFFECTED, "cpu-starved", verdict=Verdict.FALSIFIED)
+    assert say(readings) == [
+        "1 of the article's five findings was not reproduced: cpu on v1.34.12.",
+        f"Reproduced: {WITHOUT_CPU} on v1.34.12.",
+        WITH_FIX,
+    ]
+
+
+@pytest.mark.parametrize(("label", "claim"), [(FIXED, "quota-fixed"), (AFFECTED, "quota-controls")])
+def test_a_falsified_fix_or_control_counts_too(reference, label, claim):
+    readings = change(measure(reference, AFFECTED, FIXED), label, claim, verdict=Verdict.FALSIFIED)
+    assert say(readings)[0] == f"1 of the article's five findings was not reproduced: quota on {label}."
+
+
+def test_an_unknown_finding(reference):
+    readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", verdict=Verdict.UNKNOWN)
+    assert say(readings) == [
+        f"4 of the article's five findings were reproduced: {WITHOUT_CPU} on v1.34.12.",
+        "Unknown: cpu on v1.34.12.",
+    ]
+
+
+def test_an_edited_claim_reproduces_nothing(reference):
+    readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", claim_digest="edited")
+    assert say(readings)[1:] == ["Not judged, because the pods or claims have changed: cpu on v1.34.12."]
+
+
+def test_a_single_stage(reference):
+    (analysis,), _ = analyse(measure(reference, AFFECTED, stage="cpu"))
+    assert " ".join(list_sentences(analysis)) == (
+        "The one measured finding of the article was reproduced: cpu on v1.34.12."
+    )
+
+
+def test_a_partial_run_lists_its_stages_once(reference):
+    stages = ("class", "kernel", "quota")
+    readings = [reading for reading in measure(reference, AFFECTED, FIXED) if reading.stage in stages]
+    assert say(readings) == [
+        "The 3 measured findings of the article were reproduced: class, kernel and quota on v1.34.12.",
+        "In the same stages, its results with the fix were reproduced on v1.37.1.",
+    ]
+
+
+def test_other_stages_with_the_fix_are_named(reference):
+    readings = measure(reference, AFFECTED, stage="cpu") + measure(reference, FIXED, stage="class")
+    assert say(readings)[1] == "Its results with the fix were reproduced: class on v1.37.1."
+
+
+def test_only_a_fixed_version(reference):
+    assert say(measure(reference, FIXED)) == [
+        WITH_FIX.replace("Its", "The article's"),
+        "No version with the bug was measured.",
+    ]
+
+
+def test_a_stage_that_only_the_fixed_version_has(reference):
+    _, grid = analyse(measure(reference, FIXED) + measure(reference, AFFECTED, stage="cpu"))
+    assert describe_gaps(grid) == ["Not measured on v1.34.12: class, kernel, quota, eviction, eviction-priority."]
+
+
+def test_a_version_with_the_fix_off_has_the_bug(reference):
+    answer = "All five findings of the article were reproduced on v1.37.1 (fix off)."
+    assert say(measure(reference, FIX_OFF)) == [answer]
+
+
+def test_k3s_cells(reference):
+    readings = []
+    for reading in measure(reference, AFFECTED, FIXED):
+        cell = replace(reading.cell, distro="k3s", version=f"{reading.cell.version}+k3s1")
+        readings.append(replace(reading, cell=cell))
+    assert say(readings) == [
+        "All five findings of the article were reproduced on v1.34.12+k3s1.",
+        "Its results with the fix were reproduced on v1.37.1+k3s1.",
+    ]
+
+
+def test_the_reference_never_fills_a_gap(reference):
+    (user_analysis, *others), _ = analyse([*reference, *measure(reference, AFFECTED, stage="cpu")])
+    assert describe_for_report(user_analysis).startswith(
+        "**The one measured finding of the article was reproduced: cpu on v1.34.12.**"
+    )
+    assert [describe_for_report(other) for other in others] == [""]
+
+
+def test_a_quick_run_reproduces_nothing(reference):
+    readings = [replace(reading, quick=True) for reading in measure(reference, AFFECTED)]
+    [analysis] = build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
+    assert " ".join(list_sentences(analysis)) == ""
