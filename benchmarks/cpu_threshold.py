@@ -16,9 +16,9 @@ from pathlib import Path
 
 from tabulate import tabulate
 
-from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
+from lab.cli.run.options import Flags
+from lab.cli.run.planning import make_plan
 from lab.results.store import Store
 from lab.runner.run import run_plan
 from lab.stages.cpu import stage as cpu

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.planning import describe_cost, describe_rental, make_plan
 from lab.cli.provider_options import NodeFlags, add_node_flags
 from lab.cli.result_options import ResultsOption
-from lab.cli.run_options import MAX_COST_HELP, Flags
+from lab.cli.run.options import MAX_COST_HELP, Flags
+from lab.cli.run.planning import describe_cost, describe_rental, make_plan
 from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict
 from lab.terminal import console
@@ -52,7 +52,7 @@ def bisect(
     """
     from lab.claims import history
     from lab.cli.reader import Reader
-    from lab.cli.run_report import update_summary
+    from lab.cli.run.report import update_summary
     from lab.experiment import Experiment
     from lab.runner.bisect import list_releases, search
     from lab.runner.cells import make_cells

@@ -8,9 +8,9 @@ import traceback
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
+from lab.cli.run.options import Flags
+from lab.cli.run.planning import make_plan
 from lab.cli.setup import open_releases, warn_about_real_images
 from lab.core import model
 from lab.core.files import explain_os_error

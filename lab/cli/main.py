@@ -20,7 +20,7 @@ from typer.exceptions import TyperException
 from lab import __version__
 from lab.cli import legacy
 from lab.cli.help import format_description
-from lab.cli.repeated import WarningCommand
+from lab.cli.mistakes.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
 from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError, UsageError
@@ -34,8 +34,8 @@ LONG_RUNNING = ("run", "bisect")
 """These keep Python's own threshold, so that their garbage does not pile up."""
 COMMANDS = {
     "Measure": {
-        "run": ("run:run", "Measure an experiment on temporary nodes, and judge its claims."),
-        "plan": ("run:plan", "Show what `lab run` would do: versions, stages, minutes, cost."),
+        "run": ("run.command:run", "Measure an experiment on temporary nodes, and judge its claims."),
+        "plan": ("run.command:plan", "Show what `lab run` would do: versions, stages, minutes, cost."),
         "bisect": ("bisect:bisect", "Binary-search for the release where a verdict changes."),
         "new": ("new:new", "Create an experiment with claims and a pod."),
     },

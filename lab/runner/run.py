@@ -9,7 +9,8 @@ from lab.core.model import EXIT_OK, ProviderRefusal, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
-from lab.runner import bug_report, busy_machine, machines
+from lab.runner import bug_report, busy_machine
+from lab.runner import dask_workers as machines
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan

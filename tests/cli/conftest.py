@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-import lab.cli.run  # imported before patching: it reads the options of all providers
+import lab.cli.run.command  # imported before patching: it reads the options of all providers
 import lab.kubernetes
 from lab import stages
 from lab.cli.setup import open_releases

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.cli.main import main
-from lab.cli.misplaced import reject_implied_flags
+from lab.cli.mistakes.misplaced import reject_implied_flags
 from lab.core.model import EXIT_USAGE
 
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM, POD
-from tests.cli.test_run_command import RUN
+from tests.cli.run.test_command import RUN
 from tests.conftest import ROOT
 from tests.helpers.selection import scale_examples
 

@@ -15,9 +15,9 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.cli.planning import make_plan
 from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
+from lab.cli.run.options import Flags
+from lab.cli.run.planning import make_plan
 from lab.nodes import preflight
 from lab.nodes.digitalocean.provider import TOKENS
 from lab.nodes.host import Deadline, wait_until

@@ -15,8 +15,8 @@ from lab.experiment import TEMPLATES
 from lab.report.junit import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
 from lab.results.store import Store
-from tests.cli.test_run_command import RUN
-from tests.cli.test_run_report import fail_to_install
+from tests.cli.run.test_command import RUN
+from tests.cli.run.test_report import fail_to_install
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 from tests.helpers.git import Repository

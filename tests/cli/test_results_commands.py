@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM
-from tests.cli.test_run_command import DISPROVED, RUN
+from tests.cli.run.test_command import DISPROVED, RUN
 from tests.conftest import ROOT
 
 

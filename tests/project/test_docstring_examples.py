@@ -5,7 +5,7 @@ import doctest
 import pytest
 
 from lab.claims import headlines
-from lab.cli import commas
+from lab.cli.mistakes import commas
 from lab.observe import raw_lines
 from lab.results.identity import compare
 from lab.rules import qos

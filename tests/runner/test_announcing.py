@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.model import NodeError
 from lab.results.store import Store
-from lab.runner import machines
+from lab.runner import dask_workers as machines
 from lab.stages.common.contract import Options
 from lab.terminal.progress import TerminalDisplay
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401

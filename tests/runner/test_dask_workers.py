@@ -17,7 +17,7 @@ from lab.claims.history import ClaimFile
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environment, Gate, NodeError, Stamp
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
-from lab.runner import machines
+from lab.runner import dask_workers as machines
 from tests.helpers.captures import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))

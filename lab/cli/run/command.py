@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from lab.cli import installed, run_options
-from lab.cli.planning import describe, describe_rental, list_node_commands, make_plan
+from lab.cli import installed
 from lab.cli.provider_options import NodeFlags, add_node_flags
 from lab.cli.result_options import FolderArgument
-from lab.cli.run_options import Flags
+from lab.cli.run import options as run_options
+from lab.cli.run.options import Flags
+from lab.cli.run.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.setup import set_verbose
 from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes
 from lab.core.signals import answer_signals
@@ -84,7 +85,7 @@ def plan(**arguments: Any) -> int:
 
 
 def _execute(flags: Flags, nodes: NodeFlags) -> int:
-    from lab.cli.run_report import RunReport, write_junit
+    from lab.cli.run.report import RunReport, write_junit
     from lab.runner.estimate import check_cost, estimate_cost
     from lab.runner.run import run_plan
     from lab.runner.schedule import assess_plan, drop_measured, list_reusable
@@ -165,7 +166,7 @@ def _list_unused_flags(flags: Flags) -> list[str]:
 
 
 def _show_workflow(plan: Plan, lab: Lab) -> None:
-    from lab.runner.workflow import render_workflow
+    from lab.runner.github_actions import render_workflow
 
     if plan.cells:
         typer.echo(render_workflow(plan, lab.experiment, installed.find_pip_url()))

@@ -12,7 +12,7 @@ from lab.core.bundled import BUNDLED
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.nodes.local import image, kernel, network
-from lab.runner.machines import build_args
+from lab.runner.dask_workers import build_args
 from lab.runner.plan import Plan
 
 GITHUB_RUNNER = "ubuntu-latest"

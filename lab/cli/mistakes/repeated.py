@@ -8,9 +8,9 @@ from typing import Any
 
 from typer.core import TyperCommand, TyperOption
 
-from lab.cli.commas import join_lists, split_versions
 from lab.cli.installed import format_program
-from lab.cli.misplaced import CommandLine, check_operands, reject_implied_flags
+from lab.cli.mistakes.commas import join_lists, split_versions
+from lab.cli.mistakes.misplaced import CommandLine, check_operands, reject_implied_flags
 from lab.core.model import UsageError
 from lab.terminal import console
 

@@ -21,7 +21,7 @@ from lab.core.model import (
     CleanupError,
     NodeError,
 )
-from lab.runner.machines import build_args
+from lab.runner.dask_workers import build_args
 from lab.runner.plan import Plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options

@@ -9,8 +9,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.cli.commas import is_version
 from lab.cli.installed import format_program
+from lab.cli.mistakes.commas import is_version
 from lab.core.model import UsageError
 from lab.manifest.owners import is_workload_resource
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from lab.cli.provider_options import NodeFlags
-from lab.cli.run_options import Flags
+from lab.cli.run.options import Flags
 from lab.cli.setup import make_lab, open_releases, warn_about_real_images
 from lab.core.formatting import count, group_pairs
 from lab.core.model import Cell, UsageError
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
-    from lab.cli.cell_mistakes import check_gate_spelling, list_stored_versions
+    from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
     from lab.runner.cells import apply_path, make_cells

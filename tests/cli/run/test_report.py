@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
-from lab.cli.run_report import FULL_RUN_VERSIONS
+from lab.cli.run.report import FULL_RUN_VERSIONS
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
 from lab.stages import by_name
 from tests.cli.conftest import CLAIM

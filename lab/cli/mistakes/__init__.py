@@ -1,0 +1,1 @@
+"""Recognize typing mistakes, and say what was meant."""

@@ -1,0 +1,1 @@
+"""`lab run` and `lab plan`: from the flags to the ending."""
