@@ -16,8 +16,8 @@ from pathlib import Path
 
 from tabulate import tabulate
 
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run.options import Flags
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.cli.run.planning import make_plan
 from lab.results.store import Store
 from lab.runner.run import run_plan

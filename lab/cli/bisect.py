@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.provider_options import NodeFlags, add_node_flags
-from lab.cli.result_options import ResultsOption
-from lab.cli.run.options import MAX_COST_HELP, Flags
+from lab.cli.options.providers import NodeFlags, add_node_flags
+from lab.cli.options.results import ResultsOption
+from lab.cli.options.run import MAX_COST_HELP, Flags
 from lab.cli.run.planning import describe_cost, describe_rental, make_plan
 from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, NodeError, UsageError, Verdict

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.input_options import AllowUnjudgedOption, DownloadOption, make_downloader
+from lab.cli.options.inputs import AllowUnjudgedOption, DownloadOption, make_downloader
 from lab.cli.setup import get_cache_folder, set_verbose
 from lab.core.model import Cell, UsageError
 from lab.terminal import console

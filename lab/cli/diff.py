@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from lab.cli import legacy
-from lab.cli.result_options import FolderOption, ResultsOption
+from lab.cli.options.results import FolderOption, ResultsOption
 from lab.cli.results import mention_quick, mention_set_aside
 from lab.core.model import UsageError
 from lab.terminal import console

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab import __version__
-from lab.cli.provider_options import NodeFlags, add_node_flags, format_flag
+from lab.cli.options.providers import NodeFlags, add_node_flags, format_flag
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
 from lab.nodes import load_provider

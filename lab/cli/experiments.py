@@ -8,8 +8,8 @@ import traceback
 from collections.abc import Sequence
 from pathlib import Path
 
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run.options import Flags
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.cli.run.planning import make_plan
 from lab.cli.setup import open_releases, warn_about_real_images
 from lab.core import model

@@ -28,8 +28,8 @@ from lab.stages.common.contract import Setup
 from lab.terminal import console
 
 if TYPE_CHECKING:
-    from lab.cli.run.again import FinishedRun
-    from lab.cli.run.options import Flags
+    from lab.cli.options.run import Flags
+    from lab.cli.run_again import FinishedRun
 
 UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
 MAX_INPUTS = 3
@@ -172,7 +172,7 @@ class Reader:
         """Return the lines that say how to end a refusal, or to measure what is missing."""
         if not grid.mixed and not any(standing.needs_run for standing in grid.standings):
             return []
-        from lab.cli.run.again import advise
+        from lab.cli.run_again import advise
 
         lines = advise(grid, self._build_flags(store), self._run)
         if lines and (self._claims.errors or self._claims.state != "clean"):
@@ -180,7 +180,7 @@ class Reader:
         return lines
 
     def _build_flags(self, store: Store) -> Flags:
-        from lab.cli.run.options import Flags
+        from lab.cli.options.run import Flags
 
         is_default = store.root.resolve() == self.experiment.results.resolve()
         return replace(self._flags or Flags(folder=self._folder), results=None if is_default else store.root)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from lab.cli.result_options import FolderArgument, FolderOption, JunitOption, ResultsOption
+from lab.cli.options.results import FolderArgument, FolderOption, JunitOption, ResultsOption
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
@@ -81,9 +81,9 @@ def summary(
         for name, data in pictures.render_files(analyses[0]).items():
             write_atomically(plots / name, data)
     if junit:
-        from lab.report import junit as ci
+        from lab.report.junit import render_junit
 
-        write_atomically(junit, ci.render_junit(analyses))
+        write_atomically(junit, render_junit(analyses))
     write_reports(reader.experiment, store, analyses, grid)
     if as_json:
         console.show_json(serialize_verdicts(grid.attempts))

@@ -11,7 +11,7 @@ import typer
 from rich.text import Text
 
 from lab import __version__
-from lab.cli.input_options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from lab.cli.options.inputs import DownloadOption, ExcludeOption, RenderOption, make_downloader
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.terminal import console
 from lab.terminal.console import JsonOption

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import setup
-from lab.cli.input_options import AllowUnjudgedOption, DownloadOption, ExcludeOption, RenderOption, make_downloader
-from lab.cli.provider_options import NODES, NodeFlags, add_node_flags
+from lab.cli.options.inputs import AllowUnjudgedOption, DownloadOption, ExcludeOption, RenderOption, make_downloader
+from lab.cli.options.providers import NODES, NodeFlags, add_node_flags
 from lab.terminal import console
 from lab.tools.tryout.request import TryFlags
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.input_options import DownloadOption, ExcludeOption, RenderOption, make_downloader
+from lab.cli.options.inputs import DownloadOption, ExcludeOption, RenderOption, make_downloader
 from lab.cli.scan import ContextOption, KubeconfigOption
 from lab.cli.setup import parse_node_memory
 from lab.core.formatting import encode_json, merge_encoded

@@ -9,8 +9,7 @@ from lab.core.model import EXIT_OK, ProviderRefusal, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
-from lab.runner import bug_report, busy_machine
-from lab.runner import dask_workers as machines
+from lab.runner import bug_report, busy_machine, dask_workers
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -36,7 +35,7 @@ def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | N
     try:
         with interrupt_on_signal():
             if dask:
-                return machines.run_on_dask(dask, plan, lab)
+                return dask_workers.run_on_dask(dask, plan, lab)
             return run_batches(plan, lab, on_kept)
     finally:
         logs = bug_report.locate_folder(plan, lab)

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run.options import Flags
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.cli.run.planning import make_plan
 from lab.nodes import preflight
 from lab.nodes.digitalocean.provider import TOKENS

@@ -24,7 +24,6 @@ from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import export
-from lab.report import junit as ci
 from lab.report.analysis import Analysis, build_analyses, format_versions
 from lab.report.diff import compare as diff
 from lab.report.diff import text as diff_text
@@ -33,6 +32,7 @@ from lab.report.diff.side_names import load_sides
 from lab.report.diff.sides import load_published
 from lab.report.ending import tables as terminal
 from lab.report.ending.news import News
+from lab.report.junit import render_junit
 from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
 from lab.report.page import pictures
@@ -438,7 +438,7 @@ def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
         ("class-views-agree", "MISSED"),
     ):
         reading = with_verdict(reading, claim, Verdict(verdict), "a node said \x1b[31m")
-    root = ElementTree.fromstring(ci.render_junit([build_analysis(reading)]))
+    root = ElementTree.fromstring(render_junit([build_analysis(reading)]))
     kinds = {case.get("name"): case[0].tag for case in root.iter("testcase")}
     assert kinds["class-empty-block"] == "failure"
     assert kinds["class-controls"] == "error"

@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.model import NodeError
 from lab.results.store import Store
-from lab.runner import dask_workers as machines
+from lab.runner import dask_workers
 from lab.stages.common.contract import Options
 from lab.terminal.progress import TerminalDisplay
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
@@ -72,8 +72,8 @@ def test_results_from_a_worker_are_given_when_they_arrive(announcing, capfd, tmp
     measured = plan(replaying("class"))
     run(measured, replace(announcing, store=Store(tmp_path / "worker")))
     capfd.readouterr()
-    task = Mock(status="finished", result=lambda: (machines._pack(tmp_path / "worker", "."), ""))
+    task = Mock(status="finished", result=lambda: (dask_workers._pack(tmp_path / "worker", "."), ""))
 
-    machines._receive_results(task, OLD, measured, announcing)
+    dask_workers._receive_results(task, OLD, measured, announcing)
 
     assert read_lines(capfd)[-1] == AFFECTED

@@ -17,7 +17,7 @@ from lab.claims.history import ClaimFile
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environment, Gate, NodeError, Stamp
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
-from lab.runner import dask_workers as machines
+from lab.runner import dask_workers
 from tests.helpers.captures import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
@@ -61,7 +61,7 @@ def test_archives_are_unpacked_on_a_python_without_extraction_filters(tmp_path, 
     (tmp_path / "CLAIM.md").write_text("claims")
     extract = tarfile.TarFile.extractall
     monkeypatch.setattr(tarfile.TarFile, "extractall", lambda self, path: extract(self, path))
-    machines._unpack(machines._pack(tmp_path, "CLAIM.md"), tmp_path / "copy")
+    dask_workers._unpack(dask_workers._pack(tmp_path, "CLAIM.md"), tmp_path / "copy")
     assert (tmp_path / "copy/CLAIM.md").read_text() == "claims"
 
 
@@ -72,7 +72,7 @@ def test_an_archive_cannot_write_outside_its_folder(tmp_path):
         tar.addfile(tarfile.TarInfo("../outside"))
 
     with pytest.raises(tarfile.OutsideDestinationError):
-        machines._unpack(archive.getvalue(), tmp_path / "copy")
+        dask_workers._unpack(archive.getvalue(), tmp_path / "copy")
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def worker(tmp_path, monkeypatch):
             return subprocess.CompletedProcess(argv, run(argv), stderr="the last lines")
 
         monkeypatch.setattr(subprocess, "run", start)
-        return machines.measure_on_worker(machines._pack(tmp_path), [])
+        return dask_workers.measure_on_worker(dask_workers._pack(tmp_path), [])
 
     return measure
 
@@ -116,5 +116,5 @@ def test_a_node_that_a_worker_left_behind_is_reported(worker, tmp_path):
     errors = []
     lab = Mock(store=Store(tmp_path / "here"), display=Mock(report_error=errors.append))
 
-    assert machines._receive_results(task, CELL, Mock(run_id="run", stages=()), lab) == EXIT_LEFT_BEHIND
+    assert dask_workers._receive_results(task, CELL, Mock(run_id="run", stages=()), lab) == EXIT_LEFT_BEHIND
     assert errors[0].endswith("left behind on the worker: the last lines")

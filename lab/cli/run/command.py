@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from lab.cli import installed
-from lab.cli.provider_options import NodeFlags, add_node_flags
-from lab.cli.result_options import FolderArgument
-from lab.cli.run import options as run_options
-from lab.cli.run.options import Flags
+from lab.cli.options import run as run_options
+from lab.cli.options.providers import NodeFlags, add_node_flags
+from lab.cli.options.results import FolderArgument
+from lab.cli.options.run import Flags
 from lab.cli.run.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.setup import set_verbose
 from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run import again as run_again
-from lab.cli.run.options import Flags
+from lab.cli import run_again
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.core.model import Cell, LabError, ParseError
 from lab.observe.starvation import Waits
 from lab.report.omissions import describe_stages

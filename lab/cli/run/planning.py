@@ -6,8 +6,8 @@ import random
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run.options import Flags
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.cli.setup import make_lab, open_releases, warn_about_real_images
 from lab.core.formatting import count, group_pairs
 from lab.core.model import Cell, UsageError

@@ -8,13 +8,12 @@ from pathlib import Path
 
 import typer
 
-from lab.cli import closing
-from lab.cli.provider_options import NodeFlags
+from lab.cli import closing, run_again
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.cli.reader import Reader, Refusal
 from lab.cli.results import serialize_verdicts
-from lab.cli.run import again as run_again
 from lab.cli.run.ending import CONTINUE, REPAIR, RunEnding, list_unmeasured
-from lab.cli.run.options import Flags
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_NODE, Interrupted, LabError, ResultsError, combine_exit_codes

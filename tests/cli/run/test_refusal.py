@@ -5,8 +5,8 @@ import shlex
 import pytest
 
 from lab.cli.main import main
+from lab.cli.options.run import Flags
 from lab.cli.reader import Reader
-from lab.cli.run.options import Flags
 from lab.core.model import EXIT_OK, EXIT_RESULTS, ResultsError
 from lab.experiment import Experiment
 from lab.results.store import Store

@@ -9,8 +9,8 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 
 from lab.cli.installed import format_program
-from lab.cli.provider_options import NodeFlags
-from lab.cli.run.options import Flags
+from lab.cli.options.providers import NodeFlags
+from lab.cli.options.run import Flags
 from lab.nodes import find_provider
 from lab.report.omissions import MESSAGE_COLUMNS
 from lab.report.reruns import Rerun, format_option, plan_missing

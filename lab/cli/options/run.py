@@ -9,8 +9,8 @@ from typing import Annotated, Any, Literal
 
 import typer
 
-from lab.cli.provider_options import NODES
-from lab.cli.result_options import JUNIT_HELP, RESULTS_HELP
+from lab.cli.options.providers import NODES
+from lab.cli.options.results import JUNIT_HELP, RESULTS_HELP
 from lab.cli.setup import VERBOSE_HELP, Distro
 
 # The headings in --help. The common options have none, and come first.
