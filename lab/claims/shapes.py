@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from lab.experiment import HELPERS, Experiment
+from lab.experiment.cases import HELPERS
+from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.declarations import Keys, Shape

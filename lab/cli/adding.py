@@ -8,7 +8,8 @@ from pathlib import Path
 from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
-from lab.experiment import HELPERS, Experiment
+from lab.experiment.cases import HELPERS
+from lab.experiment.model import Experiment
 from lab.report.omissions import describe_mixed, format_detail
 from lab.results.choice import (
     format_attempt,

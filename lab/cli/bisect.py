@@ -53,12 +53,12 @@ def bisect(
     from lab.claims import history
     from lab.cli.reader import Reader
     from lab.cli.run.report import update_summary
-    from lab.experiment import Experiment
+    from lab.experiment.loading import find_experiment
     from lab.runner.bisect import list_releases, search
     from lab.runner.cells import make_cells
     from lab.runner.validation import choose_distro
 
-    experiment = Experiment.find(folder)
+    experiment = find_experiment(folder)
     claim_file = history.read(experiment.folder / "CLAIM.md")
     chosen = _select_claim(claim_file.claims, claim)
     distro = choose_distro(nodes.choose())

@@ -19,7 +19,7 @@ from lab.core.model import UsageError
 from lab.terminal import console
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
+    from lab.experiment.model import Experiment
     from lab.report.analysis import Analysis
     from lab.results.store import Store
 

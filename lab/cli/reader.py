@@ -12,7 +12,9 @@ from lab.claims.history import ClaimFile
 from lab.core import node_scripts
 from lab.core.formatting import count
 from lab.core.model import Cell, ResultsError, UsageError
-from lab.experiment import Experiment, find_folder
+from lab.experiment.loading import find_experiment, make_empty_experiment, read_experiment
+from lab.experiment.location import find_folder
+from lab.experiment.model import Experiment
 from lab.report.analysis import Analysis, build_analyses, format_input
 from lab.report.omissions import describe_mixed
 from lab.results import migration
@@ -56,11 +58,11 @@ def _load_experiment(path: Path | None) -> Experiment:
     has_results = path is not None and (path / "results").is_dir()
     folder = path if has_results else find_folder(path)
     if folder is None:
-        return Experiment.find(None)
+        return find_experiment(None)
     try:
-        return Experiment.load(folder)
+        return read_experiment(folder)
     except INPUT_ERRORS as error:
-        return Experiment.from_error(folder, describe_input_error(error))
+        return make_empty_experiment(folder, describe_input_error(error))
 
 
 class Reader:

@@ -17,7 +17,7 @@ from lab.terminal import console
 from lab.terminal.progress import write_stderr
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
+    from lab.experiment.model import Experiment
     from lab.kubernetes.releases import Releases
     from lab.nodes.contract import NodeOptions
     from lab.runner.lab import Lab

@@ -15,7 +15,7 @@ from lab.terminal import console
 from lab.tools.tryout.request import TryFlags
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
+    from lab.experiment.model import Experiment
     from lab.nodes.contract import Provider
     from lab.runner.lab import Lab
 

@@ -9,7 +9,8 @@ import yaml
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
-from lab.experiment import NAMESPACE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.manifest.read import Item, Problem, SourceText, read
 from lab.manifest.workloads import get_mapping
 

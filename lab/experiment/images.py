@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.images.reference import Reference
 from lab.manifest.workloads import get_mapping, list_mappings
 

@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import HELPERS, TEMPLATES, Experiment
-from lab.experiment.cases import Case, decode_case
+from lab.experiment.cases import HELPERS, Case, decode_case
+from lab.experiment.model import Experiment
+from lab.experiment.templates import TEMPLATES
 from lab.manifest.workloads import get_mapping
 
 CAPABILITIES = {

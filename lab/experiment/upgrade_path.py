@@ -11,7 +11,7 @@ from msgspec import structs
 
 from lab.core.model import Cell
 from lab.core.version import Version
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 
 
 def add_upgrade_steps(experiment: Experiment, path: Sequence[str]) -> Experiment:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, UsageError
-from lab.experiment import NODE
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates

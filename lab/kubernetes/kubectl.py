@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import keep_end
 from lab.core.model import JSON, CommandError, ParseError
-from lab.experiment import NAMESPACE, NODE
+from lab.experiment.schema import NAMESPACE
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes.replies import Reply
 from lab.kubernetes.responses import LOG_STATUS, Response, is_rejection, list_error_statuses
 from lab.kubernetes.status import Status, read_status

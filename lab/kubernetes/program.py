@@ -8,8 +8,8 @@ from pathlib import Path
 from filelock import FileLock
 
 from lab.core.model import NodeError, UsageError
-from lab.experiment import NODE
 from lab.experiment.program import Program
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes import build
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.nodes import journal

@@ -17,7 +17,7 @@ from lab.core import node_scripts
 from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.report.article import claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly

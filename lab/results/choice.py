@@ -17,7 +17,7 @@ from typing import Generic, TypeVar
 
 from lab.core.model import Cell
 from lab.core.version import Version
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.results.identity.compare import FLAG_BY_INPUT, Identity, IdentityDifference, compare
 from lab.results.identity.stored import compare_with_today, identify
 from lab.results.store import Attempt

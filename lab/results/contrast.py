@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.results.identity import node_setup
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify

@@ -6,7 +6,8 @@ import os
 from collections.abc import Collection, Iterable
 
 from lab.core import node_scripts
-from lab.experiment import HELPERS, Experiment
+from lab.experiment.cases import HELPERS
+from lab.experiment.model import Experiment
 from lab.manifest.read import MANIFEST_SUFFIXES
 from lab.results.identity.compare import RUN_INPUTS, name_inputs
 from lab.results.store import Attempt

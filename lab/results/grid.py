@@ -24,7 +24,7 @@ from typing import Generic, cast
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.core.version import Version
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.results.choice import (
     Candidate,
     Facts,

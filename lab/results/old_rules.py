@@ -31,7 +31,7 @@ from pathlib import Path
 
 from lab.core.model import Raw
 from lab.core.old_rules import OldRule
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.identity.revisions import find_revision
 from lab.results.identity.stored import INPUT_ERRORS, identify, list_changes
 from lab.results.store import Attempt
@@ -72,7 +72,7 @@ def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
     if not objects:
         return False
     try:
-        experiment = Experiment.load(folder)
+        experiment = read_experiment(folder)
     except INPUT_ERRORS:
         return True
     if identify(attempt, experiment).experiment_error:

@@ -13,7 +13,7 @@ from itertools import chain, zip_longest
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.results.choice import (
     Candidate,
     Facts,

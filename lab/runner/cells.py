@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from lab.core.model import Cell, Gate, UsageError
-from lab.experiment import Experiment, upgrade_path
+from lab.experiment import upgrade_path
+from lab.experiment.model import Experiment
 from lab.kubernetes import distro as distro_named
 from lab.kubernetes.releases import KNOWN, Releases
 

@@ -13,7 +13,7 @@ from lab.claims.names import find_unknown_names
 from lab.claims.reads import list_named_pods
 from lab.claims.shapes import describe_view
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.stages import by_name
 from lab.stages.common import policies
 from lab.stages.common.contract import Stage

@@ -10,7 +10,7 @@ import yaml
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.nodes.local import image, kernel, network
 from lab.runner.dask_workers import build_args
 from lab.runner.plan import Plan

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from lab.core.model import Cell, LabError, TransportError
-from lab.experiment import NAMESPACE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.kubernetes import admission_policy
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl

@@ -9,8 +9,8 @@ from pathlib import Path
 from lab.claims import history
 from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
-from lab.experiment import Experiment
 from lab.experiment.images import list_sources
+from lab.experiment.model import Experiment
 from lab.images.cache import Image
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider

@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing, contextmanager
 from lab.claims.judge import PAUSES
 from lab.core.model import NodeFault
 from lab.core.signals import defer_signals
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.ssh import SshHost
 from lab.nodes.streams import Stream

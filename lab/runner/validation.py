@@ -10,8 +10,9 @@ from http import HTTPStatus
 from lab.core import node_scripts
 from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
-from lab.experiment import Experiment, isolation, upgrade_path
+from lab.experiment import isolation, upgrade_path
 from lab.experiment.images import list_sources
+from lab.experiment.model import Experiment
 from lab.kubernetes.download import DownloadError
 from lab.kubernetes.locked_gates import check_not_locked
 from lab.kubernetes.releases import explain_missing_release, is_known_release

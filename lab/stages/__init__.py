@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from importlib import import_module
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.stages.common.contract import Stage
 
 STAGES = {

@@ -11,8 +11,9 @@ from dataclasses import asdict, dataclass
 from functools import partial
 
 from lab.core.model import JSON, ParseError, Raw, canonical_json
-from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.stages.common import admission_waits
 from lab.stages.common.admission import format_rejection, wait_for_namespace
 from lab.stages.common.context import StageContext

@@ -9,7 +9,7 @@ from functools import partial
 from typing import NamedTuple
 
 from lab.core.model import Raw
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
 from lab.observe.node import (

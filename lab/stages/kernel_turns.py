@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.observe.turns import TURNS_FILE, format_prefix
 from lab.stages import kernel, qos_class
 from lab.stages.common import displacement

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.kubectl import parse_object
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups

@@ -18,7 +18,7 @@ import yaml
 
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.render import render_objects
 from lab.experiment.substitution import decisions
 from lab.kubernetes.responses import is_rejection, list_error_statuses, list_reasons

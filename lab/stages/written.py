@@ -13,9 +13,9 @@ import yaml
 from msgspec import structs
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import HELPERS, NAMESPACE, Experiment
-from lab.experiment.cases import Case
-from lab.experiment.schema import StageSettings
+from lab.experiment.cases import HELPERS, Case
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE, StageSettings
 from lab.stages.common import policies
 from lab.stages.common.contract import Stage
 

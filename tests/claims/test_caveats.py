@@ -10,7 +10,7 @@ from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import Claim
 from lab.cli.main import main
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import HANDLER, TABLE
 from lab.results.store import Store
@@ -106,7 +106,7 @@ def warn(tmp_path):
         documents = [build_pod("web", container, spec), build_pod("other"), *objects]
         (folder / "pods.yaml").write_text(yaml.safe_dump_all(documents))
         (folder / "cases.toml").write_text(cases + STEPS + EXEC + steps)
-        return "".join(list_warnings([build_claim(expression, stage)], Experiment.load(tmp_path)))
+        return "".join(list_warnings([build_claim(expression, stage)], read_experiment(tmp_path)))
 
     return warn
 
@@ -375,7 +375,7 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
     planned = warn(expression, container={"livenessProbe": PROBE}, cases="[cases.web]\nstatic = true\n")
     raw = {}
     ctx = StageContext(
-        cluster=None, experiment=Experiment.load(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
+        cluster=None, experiment=read_experiment(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
     )
     ctx.record_static_pod("web")
 
@@ -389,13 +389,13 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
 
 
 def test_the_bundled_experiment_has_no_warning():
-    assert list_warnings(history.read(ROOT / "CLAIM.md").claims, Experiment.load(ROOT)) == []
+    assert list_warnings(history.read(ROOT / "CLAIM.md").claims, read_experiment(ROOT)) == []
 
 
 def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, capfd):
     """Release 0.2.0-d measured the attempt, before substitutions declared anything."""
     folder = shutil.copytree(ROOT / "tests/data/captures/substituted", tmp_path / "experiment")
-    planned = list_warnings(history.read(folder / "CLAIM.md").claims, Experiment.load(folder))
+    planned = list_warnings(history.read(folder / "CLAIM.md").claims, read_experiment(folder))
     junit = tmp_path / "junit.xml"
 
     assert main(["summary", str(folder), "--json", "--junit", str(junit)]) == 0

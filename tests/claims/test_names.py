@@ -8,7 +8,7 @@ from lab.claims import history
 from lab.claims.language import EffectRow, judge, parse_claims
 from lab.claims.shapes import describe_view
 from lab.core.model import Extended, Verdict
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.stages import by_name
@@ -16,7 +16,7 @@ from lab.stages.common.declarations import Each
 from tests.conftest import ROOT
 from tests.helpers.captures import cell_of
 
-GRACE = Experiment.load(ROOT / "experiments/grace-period")
+GRACE = read_experiment(ROOT / "experiments/grace-period")
 FOLDERS = [
     ROOT,
     *(ROOT / "experiments" / name for name in ("grace-period", "exclusive-cpus", "jvm-heap", "memory-volumes")),
@@ -66,7 +66,7 @@ def list_undescribed(view, shape, path=""):
 @pytest.mark.matrix
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_the_shapes_have_every_name_of_real_views(folder):
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     attempts = Store(folder / "results").attempts()
     assert attempts
     assert list(find_errors(history.read(folder / "CLAIM.md").claims, experiment)) == []

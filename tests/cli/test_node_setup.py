@@ -55,7 +55,7 @@ def machine(experiment, node, monkeypatch):
     monkeypatch.setattr(FakeBackend, "describe_own_kernel", describe_own_kernel)
     monkeypatch.setattr(FakeBackend, "list_missing_features", lambda self: state["lacks"])
     monkeypatch.setattr(FakeBackend, "install", install_with_setup)
-    monkeypatch.setattr("lab.experiment.Experiment.uses_services", property(lambda self: state["services"]))
+    monkeypatch.setattr("lab.experiment.model.Experiment.uses_services", property(lambda self: state["services"]))
     monkeypatch.setattr("lab.runner.lifecycle._start_services", lambda node, run: None)
     return state
 

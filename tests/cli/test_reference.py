@@ -11,7 +11,7 @@ import pytest
 from lab.claims import history
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, Stamp
-from lab.experiment import TEMPLATES
+from lab.experiment.templates import TEMPLATES
 from lab.report.junit import REFERENCE_NOTE
 from lab.results.reference import IMPORTED
 from lab.results.store import Store
@@ -253,7 +253,7 @@ def test_a_refused_add_changes_nothing(clone, capfd, version):
 
 def test_an_edited_shared_template_makes_another_experiments_attempt_outdated(experiment, node, capfd, monkeypatch):
     shared = Path(shutil.copytree(TEMPLATES, experiment.folder.parent / "shared"))
-    monkeypatch.setattr("lab.experiment.TEMPLATES", shared)
+    monkeypatch.setattr("lab.experiment.templates.TEMPLATES", shared)
     (experiment.folder / "manifests/pods.yaml").unlink()
     (experiment.folder / "manifests/cases.toml").write_text('[cases.emp-burstable]\nrequests = { cpu = "100m" }\n')
     assert main(RUN) == EXIT_OK

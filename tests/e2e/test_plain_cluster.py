@@ -15,7 +15,7 @@ import yaml
 
 from lab.cli.setup import make_lab
 from lab.core.model import Cell, Judgement, UsageError, Verdict
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment, read_experiment
 from lab.nodes.contract import NodeOptions
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
@@ -151,7 +151,7 @@ def load_lab(cache, artifacts, monkeypatch):
 @pytest.fixture
 def cluster(load_lab, tmp_path):
     """A cluster with all default controllers."""
-    lab = load_lab(Experiment.from_cases(tmp_path, {}, {}))
+    lab = load_lab(assemble_experiment(tmp_path, {}, {}))
     files = lab.kubernetes.prepare(CELL, "local")
     with lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
         node.set_up()
@@ -170,7 +170,7 @@ def test_each_value_is_that_of_a_plain_cluster_or_its_difference_is_declared(clu
         comparisons = list_comparisons(folder, workloads, outcomes)
         write_folder(tmp_path / folder.name, folder, workloads, comparisons)
         try:
-            lab = load_lab(Experiment.load(tmp_path / folder.name))
+            lab = load_lab(read_experiment(tmp_path / folder.name))
             validate_settings(PLAN, lab)
         except UsageError as error:
             print(f"{folder.name}: {error}")

@@ -9,7 +9,7 @@ import pytest
 
 from lab.claims import history
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import find_experiment
 from lab.results.migration import PriorClaims, find_prior_claims
 from lab.results.store import Store
 from tests.conftest import ROOT
@@ -19,14 +19,14 @@ CLAIM = (ROOT / "CLAIM.md").read_text()
 
 def test_a_folder_without_an_experiment_uses_the_bundled_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    experiment = Experiment.find(None)
+    experiment = find_experiment(None)
     assert experiment.is_fallback
     assert experiment.results.absolute() == tmp_path / "results"
     assert "emp-burstable" in experiment.pods
     assert experiment.get_preset("article").versions
-    assert not Experiment.find(experiment.folder).is_fallback
+    assert not find_experiment(experiment.folder).is_fallback
     with pytest.raises(UsageError, match="it has no CLAIM"):
-        Experiment.find(tmp_path)
+        find_experiment(tmp_path)
 
 
 def test_the_released_claims_are_those_of_the_bundled_file():

@@ -15,8 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.core.model import Stamp, UsageError
-from lab.experiment import Experiment
 from lab.experiment.images import list_sources
+from lab.experiment.loading import read_experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.experiment.upgrade_path import add_upgrade_steps
@@ -80,7 +80,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def test_a_plain_manifest_is_enough(folder):
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     pod = yaml.safe_load(experiment.render("web"))["spec"]
 
     assert {stage.name: stage.pods(experiment) for stage in by_name.values() if stage.name in STAMPS} == {
@@ -100,7 +100,7 @@ def test_a_plain_manifest_is_enough(folder):
 
 def test_kubelet_settings_are_part_of_the_stamp_if_present(folder):
     (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
-    stamp = by_name["class"].stamp(Experiment.load(folder), SCRIPTS, Options())
+    stamp = by_name["class"].stamp(read_experiment(folder), SCRIPTS, Options())
 
     assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
 
@@ -110,9 +110,9 @@ def test_the_sources_of_a_node_program_are_part_of_every_stamp(folder):
     (folder / "driver").mkdir()
     (folder / "driver" / "go.mod").write_text("module driver\n")
     options = Options(quick=True)
-    before = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in by_name.values()]
+    before = [stage.stamp(read_experiment(folder), SCRIPTS, options) for stage in by_name.values()]
     (folder / "driver" / "main.go").write_text("package main\n")
-    after = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in by_name.values()]
+    after = [stage.stamp(read_experiment(folder), SCRIPTS, options) for stage in by_name.values()]
 
     assert {tuple(old.difference(new)) for old, new in zip(before, after, strict=True)} == {("program/driver",)}
 
@@ -130,7 +130,7 @@ def test_the_sources_of_a_node_program_are_part_of_every_stamp(folder):
 def test_an_invalid_node_program_is_rejected_with_the_reason(folder, name, message):
     (folder / "manifests" / "cases.toml").write_text(f"[node]\nprogram = {json.dumps(name)}\n")
     with pytest.raises(UsageError, match=message):
-        Experiment.load(folder)
+        read_experiment(folder)
 
 
 @pytest.mark.parametrize(
@@ -145,7 +145,7 @@ def test_an_invalid_node_program_is_rejected_with_the_reason(folder, name, messa
 def test_a_misspelt_setting_is_rejected(folder, text, message):
     (folder / "manifests" / "cases.toml").write_text(text)
     with pytest.raises(UsageError, match=message):
-        Experiment.load(folder)
+        read_experiment(folder)
 
 
 # --- user input is parsed correctly, or rejected with the file and the reason -----------------------------------------
@@ -186,7 +186,7 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
     (folder / "manifests" / name).parent.mkdir(exist_ok=True)
     (folder / "manifests" / name).write_text(text)
 
-    assert sorted(Experiment.load(folder).pods) == ["api", "web"]
+    assert sorted(read_experiment(folder).pods) == ["api", "web"]
 
 
 @pytest.mark.parametrize(
@@ -222,7 +222,7 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
 def test_unusable_input_is_never_dropped_silently(folder, name, text, reason):
     (folder / "manifests" / name).write_text(text)
     with pytest.raises(UsageError, match=re.escape(reason)) as caught:
-        Experiment.load(folder)
+        read_experiment(folder)
     assert name.partition(".")[0] in str(caught.value)
 
 
@@ -239,7 +239,7 @@ def test_each_container_can_have_a_load(folder):
         "{ setup = { memory_mib = 20, lives_s = 3 }, proxy = { memory_mib = 100, busy = 1 }, main = { lives_s = 9 } }"
     )
     (folder / "manifests" / "cases.toml").write_text(f"[cases.web]\nload = {loads}\n")
-    spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+    spec = yaml.safe_load(read_experiment(folder).render("web"))["spec"]
     commands = {container["name"]: container["command"] for container in [*spec["initContainers"], *spec["containers"]]}
 
     assert commands["setup"][2].endswith("dd if=/dev/zero bs=20971520 count=1 | sleep 3")
@@ -254,12 +254,12 @@ def test_an_explicit_restart_policy_applies_to_a_container_that_may_be_killed(fo
     )
     (folder / "manifests" / "cases.toml").write_text("[cases.a]\nmemory_mib = 100\n")
 
-    assert yaml.safe_load(Experiment.load(folder).render("a"))["spec"]["restartPolicy"] == "Always"
+    assert yaml.safe_load(read_experiment(folder).render("a"))["spec"]["restartPolicy"] == "Always"
 
 
 def test_objects_are_applied_together_under_their_name(folder):
     (folder / "manifests" / "policy.yaml").write_text(POLICY)
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     documents = list(yaml.safe_load_all(experiment.render("no-blocks")))
 
     assert [document["metadata"] for document in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
@@ -274,11 +274,11 @@ def test_a_resource_claim_is_kept_if_the_experiment_defines_it(folder):
     text = WEB.replace("  resources: {}\n", f"  resourceClaims: [{claim}]\n")
     text = text.replace("{limits: {memory: 1Gi, nvidia.com/gpu: 1}}", "{claims: [{name: gpu}]}")
     (folder / "manifests" / "web.yaml").write_text(text)
-    without = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+    without = yaml.safe_load(read_experiment(folder).render("web"))["spec"]
     (folder / "manifests" / "claim.yaml").write_text(
         "apiVersion: resource.k8s.io/v1\nkind: ResourceClaimTemplate\nmetadata: {name: one-gpu}\nspec: {spec: {}}\n"
     )
-    spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+    spec = yaml.safe_load(read_experiment(folder).render("web"))["spec"]
 
     assert "resourceClaims" not in without
     assert without["containers"][0]["resources"] == {}
@@ -295,12 +295,12 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
         manifests = Path(folder) / "manifests"
         manifests.mkdir()
         (manifests / "plain.yaml").write_text(yaml.safe_dump(pod))
-        expected = yaml.safe_load(Experiment.load(Path(folder)).render("drawn"))
+        expected = yaml.safe_load(read_experiment(Path(folder)).render("drawn"))
         (manifests / "plain.yaml").unlink()
         name, text = ("other.json", json.dumps(document)) if as_json else ("other.yml", yaml.safe_dump(document))
         (manifests / name).write_text(text)
 
-        assert yaml.safe_load(Experiment.load(Path(folder)).render("drawn")) == expected
+        assert yaml.safe_load(read_experiment(Path(folder)).render("drawn")) == expected
 
 
 STORED = find_files(ROOT, "experiments/*/results/_reference/*/*/*/stamp.json")
@@ -316,7 +316,7 @@ def _has_retired_rows(attempt):
 @pytest.mark.parametrize("folder", sorted({path.parents[5] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
     """The bundled ones must share a table with new attempts. Others may be results of earlier releases."""
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     newest = {path.parents[1]: path for path in STORED if path.parents[5] == folder}
     for path in newest.values():
         stored = json.loads(path.read_text())

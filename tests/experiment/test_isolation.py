@@ -8,7 +8,8 @@ import pytest
 from lab.cli.main import main
 from lab.cli.setup import warn_about_real_images
 from lab.core.model import UsageError
-from lab.experiment import Experiment, isolation
+from lab.experiment import isolation
+from lab.experiment.loading import read_experiment
 from lab.nodes.local import image
 from lab.tools.check.servers import Servers
 from tests.conftest import ROOT
@@ -27,7 +28,7 @@ def write_experiment(folder, spec=None, cases="", files=None, real_images="true"
     (folder / "manifests").mkdir(exist_ok=True)
     for name, text in (texts | (files or {})).items():
         (folder / "manifests" / name).write_text(text)
-    return Experiment.load(folder)
+    return read_experiment(folder)
 
 
 @pytest.mark.parametrize(

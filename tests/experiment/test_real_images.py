@@ -5,9 +5,9 @@ import json
 import pytest
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.images import list_sources
+from lab.experiment.loading import assemble_experiment
 from lab.experiment.secrets import validate_values
 from lab.experiment.substitution.edited import IMAGE
 from lab.experiment.substitution.needs import find_hosts
@@ -144,7 +144,7 @@ def test_a_malformed_secret_is_not_quoted(value):
 def test_invalid_settings(tmp_path, tables, message):
     def validate():
         cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]})}
-        experiment = Experiment.from_cases(tmp_path, {"node": {"real_images": True}} | tables, cases)
+        experiment = assemble_experiment(tmp_path, {"node": {"real_images": True}} | tables, cases)
         select(None, experiment)[0].validate(Setup(experiment=experiment, cells=()))
 
     with pytest.raises(UsageError, match=message):

@@ -11,7 +11,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import Cell, UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment, read_experiment
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
 from tests.conftest import ROOT
@@ -79,7 +79,7 @@ def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
         reduce(getitem, parents, data)[key] = rng.choice(VALUES)
         monkeypatch.setattr(tomllib, "loads", lambda text, data=data: data)
         try:
-            experiment = Experiment.load(file.parents[1])
+            experiment = read_experiment(file.parents[1])
             by_name["steps"].validate(Setup(experiment=experiment, cells=[Cell(distro="upstream", version="v1.37.1")]))
         except UsageError as error:
             errors.append(str(error))
@@ -96,7 +96,7 @@ def test_files_accepted_by_earlier_releases_still_load(tmp_path):
         "presets": {"nightly": {"description": "every night", "versions": ["1.37"]}},
         "steps": [{"name": 1, "apply": "web"}, {"name": "relax", "release": {}}],
     }
-    experiment = Experiment.from_cases(tmp_path, data, {})
+    experiment = assemble_experiment(tmp_path, data, {})
     assert experiment.presets["nightly"].versions == ["1.37"]
     assert [warning.split()[0] for warning in experiment.warnings] == ["presets.nightly.description"]
     assert [(step.name, step.release) for step in experiment.steps] == [("1", None), ("relax", True)]
@@ -105,5 +105,5 @@ def test_files_accepted_by_earlier_releases_still_load(tmp_path):
 
 def test_pods_never_share_a_label(tmp_path):
     cases = {"a": {"label": "web"}, "b": {"label": "web"}, "c": {}, "d": {"label": "c"}, "e": {"label": "db"}}
-    labels = Experiment.from_cases(tmp_path, {"cases": cases}, {}).labels
+    labels = assemble_experiment(tmp_path, {"cases": cases}, {}).labels
     assert list(labels.values()) == ["web (a)", "web (b)", "c", "c (d)", "db"]

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import HANDLER, TABLE, substitute
 from lab.tools.tryout.adhoc import build_experiment
@@ -39,7 +39,7 @@ def test_devices_count_against_the_quota_of_their_namespace(tmp_path, key, expec
     quota = {"kind": "ResourceQuota", "metadata": {"name": "gpus"}, "spec": {"hard": {f"{key}.a.io/gpu": 1}}}
     spec = {"containers": [{"name": "a", "resources": {"limits": {"a.io/gpu": 1, "a.io/nic": 1}}}]}
     cases = {"web": Case(name="web", spec=spec), "gpus": Case(template="", objects=(quota,))}
-    experiment = Experiment.from_cases(tmp_path, {}, cases)
+    experiment = assemble_experiment(tmp_path, {}, cases)
 
     def read(**changes):
         spec = experiment.substitute("web", **changes).pod["spec"]

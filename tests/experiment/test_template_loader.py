@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from tests.conftest import ROOT
 
 
@@ -16,19 +16,19 @@ def render_all(experiment):
 @pytest.mark.parametrize("is_spawned", [False, True])
 def test_only_the_next_load_sees_an_edit(tmp_path, is_spawned):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
-    before = render_all(Experiment.load(tmp_path))
-    experiment = Experiment.load(tmp_path)
+    before = render_all(read_experiment(tmp_path))
+    experiment = read_experiment(tmp_path)
     for template in tmp_path.glob("manifests/*.j2"):
         template.write_text(template.read_text() + "# edited\n")
     if is_spawned:
         experiment = pickle.loads(pickle.dumps(experiment))
 
     assert render_all(experiment) == before
-    assert render_all(Experiment.load(tmp_path)) != before
+    assert render_all(read_experiment(tmp_path)) != before
 
 
 def test_an_unused_template_need_not_be_readable(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
     (tmp_path / "manifests/draft.j2").write_bytes(b"\xff")
 
-    assert Experiment.load(tmp_path).pods
+    assert read_experiment(tmp_path).pods

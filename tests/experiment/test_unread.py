@@ -5,7 +5,7 @@ import os
 import pytest
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from tests.helpers.captures import ROOT
 from tests.helpers.stored_files import find_files
 
@@ -19,7 +19,7 @@ def write(folder, files):
 
 
 def list_unread(folder):
-    warnings = Experiment.load(folder).warnings
+    warnings = read_experiment(folder).warnings
     return sorted(text.split(" is not read")[0].removeprefix(f"{folder}/manifests/") for text in warnings)
 
 
@@ -51,7 +51,7 @@ def test_used_and_irrelevant_entries_are_not_named(tmp_path):
     (manifests / "web.yaml").symlink_to("../web.yaml")
 
     assert list_unread(tmp_path) == []
-    assert Experiment.load(tmp_path).pods == ("web",)
+    assert read_experiment(tmp_path).pods == ("web",)
 
 
 def test_the_error_about_missing_pods_names_what_was_skipped(tmp_path):
@@ -59,9 +59,9 @@ def test_the_error_about_missing_pods_names_what_was_skipped(tmp_path):
     (tmp_path / "manifests" / "deploy").symlink_to("../deploy")
 
     with pytest.raises(UsageError, match=r"has no pods.*deploy is not read: it is a link to a folder"):
-        Experiment.load(tmp_path)
+        read_experiment(tmp_path)
 
 
 def test_the_shipped_experiments_have_no_unread_entry():
     folders = [ROOT, *(path.parent for path in find_files(ROOT, "experiments/*/CLAIM.md"))]
-    assert [text for folder in folders for text in Experiment.load(folder).warnings if "is not read" in text] == []
+    assert [text for folder in folders for text in read_experiment(folder).warnings if "is not read" in text] == []

@@ -4,8 +4,8 @@ import pytest
 import yaml
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import TemplateCase
 
 INTERNAL = sorted(set(Case.__struct_fields__) - set(TemplateCase.__struct_fields__))
@@ -16,7 +16,7 @@ def load(folder, expression, cases="[cases.web]"):
     manifests.mkdir(exist_ok=True)
     (manifests / "cases.toml").write_text(cases)
     (manifests / "pod.yaml.j2").write_text(f"kind: Pod\nmetadata: {{name: a}}\ntext: |-\n  <{expression}>\n")
-    return Experiment.load(folder)
+    return read_experiment(folder)
 
 
 def read_text(experiment, name="web", **changes):

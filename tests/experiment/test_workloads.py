@@ -7,7 +7,7 @@ import pytest
 from lab.claims.language import parse_claims
 from lab.cli.main import main
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.runner.claim_check import list_warnings
 
 CLAIM = """```yaml
@@ -53,7 +53,7 @@ def write(tmp_path):
 def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, kind, stated, policy):
     cases = 'steps = [{ name = "a", apply = "web" }]\n[cases.web.load]\napp = { memory_mib = 9 }'
     files = {"a.yaml": build(kind, restartPolicy=stated), "cases.toml": cases}
-    experiment = Experiment.load(write(files))
+    experiment = read_experiment(write(files))
 
     assert experiment.pods == ("web",)
     assert experiment.render_spec("web")["restartPolicy"] == policy
@@ -66,14 +66,14 @@ def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, 
 @pytest.mark.parametrize("count", [0, 1, 3])
 def test_a_replica_count_other_than_one_is_reported(write, kind, key, count):
     text = build(kind, restartPolicy="Never").replace('"template"', f'"{key}": {count}, "template"')
-    warnings = Experiment.load(write({"a.yaml": text})).warnings
+    warnings = read_experiment(write({"a.yaml": text})).warnings
     expected = [] if count == 1 else [True]
     assert [f"has {key}: {count}, but" in warning for warning in warnings] == expected
 
 
 def test_a_pod_may_share_its_name_with_its_service_account(write):
     account = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: web}}"
-    experiment = Experiment.load(write({"a.yaml": account, "b.yaml": build("Deployment", serviceAccountName="web")}))
+    experiment = read_experiment(write({"a.yaml": account, "b.yaml": build("Deployment", serviceAccountName="web")}))
 
     assert experiment.select_objects("class") == ("serviceaccount/web",)
     assert experiment.render_spec("web")["serviceAccountName"] == "web"
@@ -88,14 +88,14 @@ def test_all_errors_of_the_manifests_are_reported_at_once(write):
         "d.yaml": build("Deployment"),
     }
     with pytest.raises(UsageError) as caught:
-        Experiment.load(write(files))
+        read_experiment(write(files))
     reasons = ["needs restartPolicy", "must be a quantity", "unknown alias", "duplicate pod web"]
     assert all(reason in line for reason, line in zip(reasons, str(caught.value).split("\n"), strict=True))
 
 
 @pytest.mark.parametrize("text", [build("Pod").replace(": ", ":\t"), json.dumps(json.loads(build("Pod")), indent="\t")])
 def test_tabs_are_read_as_by_lab_why(write, text):
-    assert Experiment.load(write({"a.yaml": text})).pods == ("web",)
+    assert read_experiment(write({"a.yaml": text})).pods == ("web",)
 
 
 @pytest.mark.parametrize(

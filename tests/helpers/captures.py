@@ -20,7 +20,7 @@ import pytest
 from lab.claims.judge import Judged, judge
 from lab.claims.language import Claim, applies, parse_claims
 from lab.core.model import Cell, Gate
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.stages import by_name
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -29,7 +29,7 @@ CAPTURES = ROOT / "tests" / "data" / "captures"
 Raw = dict[str, str]
 Record = dict[str, Any]
 
-EXPERIMENT = Experiment.load(ROOT)
+EXPERIMENT = read_experiment(ROOT)
 LABELS = EXPERIMENT.labels
 
 

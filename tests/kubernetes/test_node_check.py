@@ -10,8 +10,8 @@ import psutil
 import pytest
 
 from lab.core.model import CommandError, NodeFault, WaitTimeout
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.kubernetes import node_check
 from lab.nodes import journal
 from lab.nodes.host import Command, Deadline, wait_until
@@ -108,7 +108,7 @@ def make_check(*, free_mib=4000):
 
 
 def test_only_an_experiment_that_writes_may_fill_the_disk(tmp_path):
-    writer = Experiment.from_cases(tmp_path, {}, {})
+    writer = assemble_experiment(tmp_path, {}, {})
     writer.cases["writer"] = Case(name="writer", write_mib=8000)
     make_check(free_mib=600)[0].check_node(EXPERIMENT)
     check, _ = make_check(free_mib=599)

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Patch
 from lab.manifest.yaml_values import MAX_DEPTH
 from lab.tools.scan.gitlab.version import read_chart_versions
@@ -44,7 +44,7 @@ def test_a_template_beyond_the_limits_is_refused(tmp_path):
     (tmp_path / "manifests" / "cases.toml").write_text('[cases.web]\n[cases.deep]\ntemplate = "deep.yaml.j2"\n')
     (tmp_path / "manifests" / "deep.yaml.j2").write_text(nest(2 * MAX_DEPTH))
     with pytest.raises(UsageError, match="nested deeper than 200 levels"):
-        Experiment.load(tmp_path).render("deep")
+        read_experiment(tmp_path).render("deep")
 
 
 @pytest.mark.parametrize("text", [DEEP, CIRCULAR, "created: 2026-13-45"], ids=["deep", "circular", "date"])

@@ -19,7 +19,7 @@ from lab.claims import history
 from lab.cli.main import main
 from lab.core.model import Verdict
 from lab.core.version import Version
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.identity.revisions import CHANGES, list_missed_changes
 from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read_all
@@ -89,7 +89,7 @@ def test_an_untouched_folder_is_current(folder, capfd):
 
 def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
     folder = Path(__file__).parent / "0.2.0-d"
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     attempts = {attempt.stage: attempt for attempt in Store(folder / "results").attempts()}
     names = {"delete", "after"}
 
@@ -114,7 +114,7 @@ def test_pods_that_ran_without_a_token_are_of_an_earlier_release_and_not_edited(
     folder = Path(shutil.copytree(Path(__file__).parent / "0.4.0", tmp_path / "experiment"))
     with (folder / "manifests/cases.toml").open("a") as cases:
         cases.write("# A comment changes no pod.\n")
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     attempts = Store(folder / "results").attempts()
 
     assert attempts

@@ -13,7 +13,7 @@ from itertools import product
 from pathlib import Path
 
 from lab.core.model import Cell, Environment, Judgement, Verdict
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment
 from lab.report.omissions import describe_omissions
 from lab.report.reruns import plan_missing
 from lab.results.grid import build_grid
@@ -69,7 +69,7 @@ def load(files):
     if files.has_second_pod:
         cases["db"] = {"memory_mib": 5}
     stages = {stage: {} if stage == "class" else {"pods": ["web"]} for stage in files.stages}
-    return Experiment.from_cases(Path("absent"), {"cases": cases, "stages": stages}, {})
+    return assemble_experiment(Path("absent"), {"cases": cases, "stages": stages}, {})
 
 
 def make_cell(kind, version):

@@ -11,7 +11,7 @@ import pytest
 
 from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, Stamp
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.report.omissions import group_invalid
 from lab.results.choice import format_attempt
@@ -51,7 +51,7 @@ def make_lab(tmp_path):
         return Lab(
             provider=SimpleNamespace(list_missing_features=tuple, describe_own_kernel=str, describe_node=lambda: facts),
             kubernetes=SimpleNamespace(images=SimpleNamespace(fetch=fetch)),
-            experiment=Experiment.load(tmp_path),
+            experiment=read_experiment(tmp_path),
             scripts=SCRIPTS | dict(scripts),
             claims=ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=(), state="clean"),
             store=Store(tmp_path / "results"),
@@ -269,7 +269,7 @@ def released(tmp_path):
 def test_two_renderings_of_one_manifest_are_the_same_input(released, tmp_path, is_edited):
     if is_edited:
         (tmp_path / "manifests/web.yaml").write_text((tmp_path / "manifests/web.yaml").read_text().replace("64", "65"))
-    experiment = Experiment.load(tmp_path)
+    experiment = read_experiment(tmp_path)
     legacy, recent = (identify(attempt, experiment) for attempt in released)
     other_kubelet = replace(released[1], stamp=Stamp(inputs={**released[1].stamp.inputs, "kubelet/maxPods": 9}))
 
@@ -284,19 +284,19 @@ def test_an_outdated_attempt_is_not_comparable_with_a_current_one_of_another_for
     released[edited] = replace(
         released[edited], stamp=Stamp(inputs={**released[edited].stamp.inputs, "manifest/1g": "before an edit"})
     )
-    legacy, recent = (identify(attempt, Experiment.load(tmp_path)) for attempt in released)
+    legacy, recent = (identify(attempt, read_experiment(tmp_path)) for attempt in released)
     assert compare(legacy, recent).inputs == compare(recent, legacy).inputs == ("manifest/1g",)
 
 
 def test_a_setting_of_a_legacy_attempt_that_was_removed_is_an_edit(released, tmp_path):
     attempt = replace(released[0], stamp=Stamp(inputs={**released[0].stamp.inputs, "kubelet/maxPods": 9}))
-    assert list_changes(attempt, Experiment.load(tmp_path)) == ("kubelet/maxPods",)
+    assert list_changes(attempt, read_experiment(tmp_path)) == ("kubelet/maxPods",)
 
 
 def test_only_a_legacy_attempt_may_lack_a_built_in_case(released, tmp_path):
     def list_changes_without(attempt, name):
         inputs = {key: value for key, value in attempt.stamp.inputs.items() if key != name}
-        return list_changes(replace(attempt, stamp=Stamp(inputs=inputs)), Experiment.load(tmp_path))
+        return list_changes(replace(attempt, stamp=Stamp(inputs=inputs)), read_experiment(tmp_path))
 
     assert list_changes_without(released[0], "manifest/critical") == ()
     assert list_changes_without(released[0], "manifest/1g") == ("manifest/1g",)

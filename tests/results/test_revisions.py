@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from lab.core.model import Stamp, sha256_text
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.report.analysis import build_analyses
@@ -81,10 +81,10 @@ def test_the_measured_grace_period_counts_after_the_manifest_was_edited(make_lab
 def test_swapping_the_baseline_of_stored_cpu_results_is_a_change(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
     attempt = Store(ROOT / "tests/released/0.1.0-b/results").attempts(stage="cpu")[0]
-    assert list_changes(attempt, Experiment.load(tmp_path)) == ()
+    assert list_changes(attempt, read_experiment(tmp_path)) == ()
     file = tmp_path / "manifests/cases.toml"
     file.write_text(file.read_text().replace('["cpu-ctl", "cpu-emp"]', '["cpu-emp", "cpu-ctl"]'))
-    assert list_changes(attempt, Experiment.load(tmp_path)) == ("stages/cpu.compare",)
+    assert list_changes(attempt, read_experiment(tmp_path)) == ("stages/cpu.compare",)
 
 
 @pytest.mark.parametrize("was_static", [False, True])

@@ -13,9 +13,9 @@ import pytest
 
 from lab.claims.history import ClaimFile
 from lab.core.model import Environment
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.decode import TomlTable
+from lab.experiment.loading import assemble_experiment
 from lab.experiment.schema import CasesFile, TemplateCase
 from lab.nodes.contract import NodeOptions
 from lab.results.identity.compare import compare
@@ -166,7 +166,7 @@ def make_lab(folder, data):
     cases = {"web": Case(name="web", spec=POD)}
     for name in ("one", "two"):
         cases[name] = Case(template="", objects=({"kind": "ConfigMap", "metadata": {"name": name}},))
-    experiment = Experiment.from_cases(folder, data, cases)
+    experiment = assemble_experiment(folder, data, cases)
     node = experiment.node
     size = NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib).describe_size()
     return Lab(

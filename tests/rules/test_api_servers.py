@@ -22,8 +22,9 @@ import yaml
 from lab.answers.differences import compare_answers
 from lab.answers.documents import read_answers
 from lab.core.model import Cell, Gate
-from lab.experiment import Experiment, dry_runs
+from lab.experiment import dry_runs
 from lab.experiment.cases import Case
+from lab.experiment.loading import read_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
 from lab.kubernetes.api import Api
@@ -474,7 +475,7 @@ def list_set_fields(value, name, schemas):
 
 
 def read_survey_pods():
-    return dry_runs.read_pods(Experiment.load(ROOT / "experiments/survey")).values()
+    return dry_runs.read_pods(read_experiment(ROOT / "experiments/survey")).values()
 
 
 @pytest.mark.exhaustive

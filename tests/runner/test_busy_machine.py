@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from lab.core.model import EXIT_NODE, NodeError, WaitTimeout
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.nodes.contract import SchedulerTimes
 from lab.nodes.local import load
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
@@ -94,7 +94,7 @@ def test_every_attempt_stores_its_samples(lab):
 def test_a_busy_load_or_a_setting_asks_for_contention(tmp_path, cases, asks):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests/cases.toml").write_text(f"{cases}\n")
-    experiment = Experiment.load(tmp_path)
+    experiment = read_experiment(tmp_path)
 
     assert monitor.asks_for_contention(by_name["kernel"], experiment) == asks
     assert monitor.asks_for_contention(by_name["cpu"], experiment)

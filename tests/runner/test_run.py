@@ -33,8 +33,8 @@ from lab.core.model import (
     TransportError,
 )
 from lab.core.signals import interrupt_on_signal
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.kubernetes.addons import Addons
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
@@ -270,7 +270,7 @@ def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab,
 def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_path):
     secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "hunter2"}}
     cases = {"web": Case(name="web", spec={"containers": [{"name": "a"}]}), "db": Case(template="", objects=(secret,))}
-    lab = replace(lab, experiment=Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases))
+    lab = replace(lab, experiment=assemble_experiment(tmp_path, {"node": {"real_images": True}}, cases))
     node = Mock(folder=tmp_path)
     node.host.run.return_value.stdout = "line\n" * 500 + "probe output: hunter2"
     node.host.run.return_value.stderr = ""

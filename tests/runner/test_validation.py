@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import NodeError, UsageError
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.runner.cells import make_cells
 from lab.runner.validation import check_provider, validate
 from lab.stages import by_name
@@ -20,7 +20,7 @@ READ_ONLY = {"name": "app", "securityContext": {"readOnlyRootFilesystem": True}}
 
 def build_lab(lab, folder, tables, **spec):
     cases = {"web": Case(name="web", spec={"containers": [APP], **spec})}
-    experiment = Experiment.from_cases(folder, tables, cases)
+    experiment = assemble_experiment(folder, tables, cases)
     return replace(lab, experiment=experiment, claims=replace(lab.claims, claims=()))
 
 

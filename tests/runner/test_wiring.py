@@ -12,8 +12,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault, TransportError, UsageError
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.images.reference import Reference
 from lab.runner import cores, lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
@@ -30,7 +30,7 @@ def with_experiment(lab, folder, *, quota_namespace="", objects=(), **node):
     cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]}, quota_namespace=quota_namespace)}
     if objects:
         cases["objects"] = Case(template="", objects=objects)
-    return replace(lab, experiment=Experiment.from_cases(folder, {"node": node}, cases))
+    return replace(lab, experiment=assemble_experiment(folder, {"node": node}, cases))
 
 
 def change_cluster(lab, **changes):

@@ -5,8 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import CommandError, ParseError, UsageError
-from lab.experiment import Experiment
 from lab.experiment.dry_runs import read_pods
+from lab.experiment.loading import read_experiment
 from lab.kubernetes.responses import Response
 from lab.results.store import Store
 from lab.stages import dry_run
@@ -20,7 +20,7 @@ def load(folder, text, setting='manifest = "pods.yaml"'):
     (folder / "manifests/cases.toml").write_text(f"[stages.dry-run]\n{setting}\n")
     if text is not None:
         (folder / "pods.yaml").write_text(text)
-    return read_pods(Experiment.load(folder), required=True)
+    return read_pods(read_experiment(folder), required=True)
 
 
 def test_only_the_namespace_of_a_pod_is_changed(tmp_path):
@@ -67,7 +67,7 @@ def test_a_failure_keeps_the_responses_before_it(tmp_path):
     load(tmp_path, f"{POD}---\n{POD.replace('web', 'db')}")
     responses = [Response(status=status, exit_status=1, stdout="", stderr="no", seconds=0) for status in (422, 500)]
     saved = {}
-    ctx = Mock(experiment=Experiment.load(tmp_path), save=saved.__setitem__)
+    ctx = Mock(experiment=read_experiment(tmp_path), save=saved.__setitem__)
     ctx.kubectl.post.side_effect = responses
 
     with pytest.raises(CommandError, match="HTTP status 500"):

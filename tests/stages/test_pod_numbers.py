@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.observe.node import parse_snapshot
 from lab.stages import kernel
 from tests.helpers.captures import ROOT
@@ -61,4 +61,4 @@ def test_the_pods_are_those_of_the_manifest(tmp_path):
     (tmp_path / "manifests" / "web.yaml").write_text(RAW["web.yaml"])
     stored = {item["metadata"]["name"] for item in json.loads(RAW["pods.json"])["items"]}
 
-    assert set(Experiment.load(tmp_path).pods) == set(PODS) == stored - {"critical"}
+    assert set(read_experiment(tmp_path).pods) == set(PODS) == stored - {"critical"}

@@ -11,7 +11,7 @@ import pytest
 from lab.claims.api_objects import ApiObject
 from lab.claims.shapes import describe_view
 from lab.core.partial_text import PartialList, UnknownPart
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import to_tuple
 from lab.results.store import Store
 from lab.stages import by_name
@@ -123,7 +123,7 @@ def iter_unreadable(view, shape, path=()):
 @pytest.mark.matrix
 @each_folder
 def test_every_name_that_the_check_accepts_can_be_read(folder):
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     for stage, _, view, _ in read_samples(folder):
         unreadable = {path[-1] for path in iter_unreadable(view, describe_view(stage, experiment))}
         # A cgroup that is gone has no additional files.

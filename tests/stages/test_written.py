@@ -3,7 +3,7 @@
 import pytest
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Load, TemplateCase
 from lab.stages import STAGES, WORKLOAD_STAGES, by_name, written
 from lab.stages.common.context import StageContext
@@ -106,7 +106,7 @@ def test_every_key_is_sent_or_named_or_refused(tmp_path, name, manifests):
 
 
 def test_the_article_has_no_substituted_key():
-    experiment = Experiment.load(ROOT)
+    experiment = read_experiment(ROOT)
     assert not any(written.list_substitutions(by_name[name], experiment) for name in NAMES)
 
 

@@ -16,7 +16,7 @@ from lab.nodes import preflight
 from lab.terminal import console
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
+    from lab.experiment.model import Experiment
     from lab.experiment.schema import Preset
     from lab.nodes.contract import Provider
     from lab.results.standing import Standing
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
 def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
     from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
-    from lab.experiment import Experiment
+    from lab.experiment.loading import find_experiment
     from lab.experiment.schema import Preset
     from lab.runner.cells import apply_path, make_cells
     from lab.runner.validation import check_provider, choose_distro
 
     versions = _split_values(flags.versions)
-    experiment = Experiment.find(flags.folder, versions)
+    experiment = find_experiment(flags.folder, versions)
     if warns and experiment.node.real_images:
         warn_about_real_images(flags.artifacts)
     preset = experiment.get_preset(flags.preset) if flags.preset else Preset()

@@ -14,7 +14,8 @@ from lab.answers.differences import Difference, Direction, Impact, compare_answe
 from lab.answers.documents import Answers, Source, read_answers
 from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, UsageError
-from lab.experiment import NODE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.substitution.table import NODE
 from lab.report.changes import shared_cores
 from lab.report.diff.cell_pairs import (
     Pair,

@@ -12,7 +12,8 @@ from pathlib import Path
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
-from lab.experiment import Experiment, dry_runs
+from lab.experiment import dry_runs
+from lab.experiment.model import Experiment
 from lab.manifest.read import KeyPath
 from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading

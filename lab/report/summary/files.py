@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from lab.core.files import write_atomically
 from lab.core.texts import read_text
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.report.analysis import Analysis
 from lab.report.summary import check as summary_check
 from lab.report.summary.chart_files import update_charts

@@ -7,8 +7,10 @@ from dataclasses import replace
 from typing import Any
 
 from lab.core.model import JSON, Stamp, sha256_text
-from lab.experiment import HELPERS, NODE, Experiment
+from lab.experiment.cases import HELPERS
 from lab.experiment.legacy import restore_templates
+from lab.experiment.model import Experiment
+from lab.experiment.substitution.table import NODE
 from lab.results.identity import recorded
 from lab.results.identity.revisions import SOURCES, WRITTEN_LOADS, find_revision, may_have_same_sources
 from lab.results.store import Attempt

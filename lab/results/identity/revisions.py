@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from functools import cache
 
 from lab.core.model import JSON, ParseError, Stamp, sha256_text
-from lab.experiment import Experiment, dry_runs
+from lab.experiment import dry_runs
+from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
@@ -26,7 +27,7 @@ from lab.stages.eviction.crossing import find_miss
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
-"""The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
+"""The key in an attempt's ``extra`` of :attr:`lab.experiment.model.Experiment.source_digest`."""
 REVISION = "revision"
 """The key in an attempt's ``extra`` of the revision that measured it."""
 WRITTEN_LOADS = 10

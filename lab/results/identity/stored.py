@@ -8,7 +8,10 @@ from yaml import YAMLError
 
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, LabError, Stamp
-from lab.experiment import HELPERS, Experiment, upgrade_path
+from lab.experiment import upgrade_path
+from lab.experiment.cases import HELPERS
+from lab.experiment.loading import make_empty_experiment
+from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results.identity import earlier, node_setup, recorded
@@ -59,7 +62,7 @@ def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
     """Return what an attempt itself says about its identity."""
     identity = _identify_stamp(attempt, attempt.stamp)
-    empty = Experiment.from_error(folder, error)
+    empty = make_empty_experiment(folder, error)
     missed_changes = list_missed_changes(attempt, empty)
     # Releases differ in the built-in cases that a stage uses.
     built_in = {f"manifest/{name}" for name in HELPERS}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.manifest.workloads import get_mapping
 from lab.results.identity import recorded
 from lab.results.store import Attempt

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from lab.core.model import JSON
-from lab.experiment import NAMESPACE
+from lab.experiment.schema import NAMESPACE
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
 from lab.stages.common.quota_usage import list_quotas

@@ -15,8 +15,10 @@ import yaml
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
-from lab.experiment import NAMESPACE, NODE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response

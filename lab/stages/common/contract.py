@@ -13,7 +13,7 @@ from typing_extensions import TypeVar
 
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages.common import policies
 from lab.stages.common.contention import MAX_OTHER_WORK

@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 
 from lab.core.model import JSON, NodeError
-from lab.experiment import NODE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.status import read_status

@@ -15,7 +15,8 @@ import yaml
 from msgspec import structs
 
 from lab.core.model import JSON, LabError, NodeFault
-from lab.experiment import HELPERS, NAMESPACE
+from lab.experiment.cases import HELPERS
+from lab.experiment.schema import NAMESPACE
 from lab.manifest.workloads import NAMESPACED_KINDS, get_mapping, list_mappings
 from lab.stages import by_name
 

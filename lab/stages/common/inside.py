@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterable, Sequence
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import Experiment
 from lab.experiment.loads import find_write_error
+from lab.experiment.model import Experiment
 from lab.nodes.host import Deadline
 from lab.observe import inside
 from lab.observe.pods import ListedPod, parse_pod_list

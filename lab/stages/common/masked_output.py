@@ -8,8 +8,9 @@ import yaml
 
 from lab.core.model import JSON, ParseError
 from lab.core.partial_text import MAX_MESSAGE_CHARS
-from lab.experiment import HELPERS, Experiment
+from lab.experiment.cases import HELPERS
 from lab.experiment.masking import Masker
+from lab.experiment.model import Experiment
 from lab.experiment.secrets import list_written_secrets
 from lab.stages.common.context import REJECTED_OBJECTS, StageContext
 

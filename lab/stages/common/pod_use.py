@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import Raw
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.substitution.decisions import Decision
 
 

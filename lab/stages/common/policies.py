@@ -22,8 +22,10 @@ import yaml
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
-from lab.experiment import HELPERS, NAMESPACE, Experiment
+from lab.experiment.cases import HELPERS
+from lab.experiment.model import Experiment
 from lab.experiment.render import choose_namespace
+from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS
 from lab.manifest.workloads import get_mapping, list_mappings

@@ -6,8 +6,9 @@ import json
 from collections.abc import Sequence
 
 from lab.core.model import JSON, CommandError, ParseError, WaitTimeout
-from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.edited import IMAGE
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
 from lab.experiment.loads import build_command
+from lab.experiment.model import Experiment
 from lab.experiment.render import render_objects
 from lab.experiment.schema import Load
 from lab.experiment.secrets import strip_values, validate_values

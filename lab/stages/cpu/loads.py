@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import JSON
-from lab.experiment import HELPERS, Experiment
-from lab.experiment.cases import list_containers
+from lab.experiment.cases import HELPERS, list_containers
 from lab.experiment.loads import SPIN
+from lab.experiment.model import Experiment
 from lab.experiment.schema import Load, to_tuple
 from lab.stages.common.contention import NEIGHBOURS
 

@@ -18,7 +18,7 @@ from fractions import Fraction
 from typing import Any
 
 from lab.core.model import JSON, NodeError, ParseError, UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.kubectl import parse_object
 from lab.nodes.host import Command, Deadline
 from lab.nodes.local import load

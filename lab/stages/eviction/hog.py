@@ -9,7 +9,7 @@ from dataclasses import asdict
 from typing import NoReturn
 
 from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
-from lab.experiment import NAMESPACE
+from lab.experiment.schema import NAMESPACE
 from lab.kubernetes import pressure
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.kubectl import parse_object

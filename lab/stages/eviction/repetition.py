@@ -13,7 +13,7 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import Missing, Raw, UsageError
-from lab.experiment import NAMESPACE
+from lab.experiment.schema import NAMESPACE
 from lab.observe.kubelet_log import EvictionEvent, parse_events
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import find_critical_pods, parse_lab_pods

@@ -15,8 +15,8 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
-from lab.experiment import NAMESPACE, Experiment
-from lab.experiment.schema import to_tuple
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.experiment.substitution import decisions
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object

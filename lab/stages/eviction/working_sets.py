@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from lab.core.formatting import MIB
 from lab.core.model import NodeError, ParseError, WaitTimeout
-from lab.experiment import NAMESPACE
 from lab.experiment.cases import Case
+from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.status import read_status
 from lab.nodes.host import Deadline

@@ -7,9 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
 from lab.experiment.images import BUILT_IN, list_sources
+from lab.experiment.loading import assemble_experiment
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
 from lab.images.reference import Reference
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.owners import select_owner
@@ -50,7 +52,7 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
             objects = workload.get_context("LimitRange", *ADMITTING)
             cases.setdefault(f"{quota_namespace}.objects", _build_namespace(quota_namespace, objects))
         cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, quota_namespace, workloads)
-    return Experiment.from_cases(folder, tables, cases)
+    return assemble_experiment(folder, tables, cases)
 
 
 def _build_pod_case(

@@ -12,7 +12,7 @@ from typing import ClassVar
 
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Interrupted, UsageError
 from lab.core.texts import printable
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_PERIOD
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.results.reading import Reading

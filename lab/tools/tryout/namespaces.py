@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON
-from lab.experiment import NAMESPACE
+from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
 from lab.tools.pods.scope import cite

@@ -7,7 +7,7 @@ from dataclasses import replace
 from msgspec import structs
 
 from lab.core.model import JSON
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.contract import KUBELET_PORT
 from lab.manifest.workloads import list_mappings
 

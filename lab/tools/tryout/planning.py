@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lab.core.model import EXIT_UNKNOWN, JSON, Cell, LabError
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.nodes.contract import MachineSize
@@ -109,7 +109,7 @@ def _find_machine(trial: Trial, folders: ExitStack) -> MachineSize | None:
 
 def _make_empty_lab(trial: Trial, folders: ExitStack) -> Lab:
     folder = _make_folder(folders)
-    return trial.nodes.make_lab(Experiment.from_cases(folder, {}, {}), folder)
+    return trial.nodes.make_lab(assemble_experiment(folder, {}, {}), folder)
 
 
 def _make_folder(folders: ExitStack) -> Path:

@@ -12,7 +12,7 @@ from lab.tools.reader.walk import InputSelection
 from lab.tools.unjudged.exclusions import Exclusions
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
+    from lab.experiment.model import Experiment
     from lab.nodes.contract import Provider
     from lab.runner.lab import Lab
     from lab.tools.helm.dependencies import ChartDownloader

@@ -15,7 +15,7 @@ from msgspec import structs
 
 from lab.core.formatting import MIB
 from lab.core.model import LabError, UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.contract import EVICTION_THRESHOLD
 from lab.manifest.workloads import Workload
 from lab.nodes.contract import MachineSize

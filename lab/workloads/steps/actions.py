@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from lab.core.model import WaitTimeout
-from lab.experiment import NAMESPACE, NODE
-from lab.experiment.schema import Resize, Step, to_tuple
+from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.stages.common.admission import wait_for_namespace

@@ -7,8 +7,7 @@ import re
 from dataclasses import replace
 
 from lab.core.model import CommandError, WaitTimeout
-from lab.experiment import NAMESPACE
-from lab.experiment.schema import Exec, Patch
+from lab.experiment.schema import NAMESPACE, Exec, Patch
 from lab.experiment.secrets import find_patched_secret
 from lab.nodes.host import Command, Completed
 from lab.stages.common.context import StageContext

@@ -6,8 +6,8 @@ import re
 from dataclasses import replace
 
 from lab.core.model import CommandError, ComponentRefusal
-from lab.experiment import NODE
 from lab.experiment.schema import Step
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes.node_check import start_units
 from lab.kubernetes.readback import query_kubelet
 from lab.kubernetes.status import read_status

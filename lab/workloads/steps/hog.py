@@ -6,8 +6,8 @@ import json
 from itertools import takewhile
 
 from lab.core.formatting import MIB
-from lab.experiment import NAMESPACE, Experiment
-from lab.experiment.schema import Press, Step
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE, Press, Step
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.status import read_status
 from lab.nodes.host import Command, Deadline

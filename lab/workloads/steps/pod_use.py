@@ -9,9 +9,10 @@ from itertools import takewhile
 from typing import Any
 
 from lab.core.model import JSON, Raw
-from lab.experiment import NODE, Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import decisions
+from lab.experiment.substitution.table import NODE
 from lab.manifest.workloads import get_mapping
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.workloads.steps.observation import StepResults

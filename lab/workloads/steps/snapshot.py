@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from lab.experiment import NAMESPACE, Experiment
-from lab.experiment.schema import Step
+from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE, Step
 from lab.nodes.host import Command
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, select_lines

@@ -13,8 +13,8 @@ from dataclasses import replace
 from typing import Any
 
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
-from lab.experiment import Experiment
 from lab.experiment.masking import Masker
+from lab.experiment.model import Experiment
 from lab.experiment.schema import Step
 from lab.experiment.secrets import strip_step
 from lab.stages.common import inside

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from lab.core.model import LabError, UsageError
-from lab.experiment import HELPERS, Experiment
+from lab.experiment.cases import HELPERS
+from lab.experiment.model import Experiment
 from lab.experiment.schema import Step, to_tuple
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.contract import Setup

@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from lab.core.model import UsageError, WaitTimeout
-from lab.experiment import NODE, Experiment
+from lab.experiment.model import Experiment
+from lab.experiment.substitution.table import NODE
 from lab.kubernetes.status import ABSENT, Status, read_status
 from lab.nodes.host import Deadline
 from lab.nodes.journal import JournalPosition

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 from lab.core.model import JSON, CommandError, Interrupted, UsageError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline

@@ -8,7 +8,7 @@ from lab.cli.main import main
 from lab.cli.options.run import Flags
 from lab.cli.reader import Reader
 from lab.core.model import EXIT_OK, EXIT_RESULTS, ResultsError
-from lab.experiment import Experiment
+from lab.experiment.loading import find_experiment
 from lab.results.store import Store
 from tests.cli.test_current_results import edit
 from tests.cli.test_reference import clone, measure  # noqa: F401
@@ -85,7 +85,7 @@ def test_the_advice_fits_the_provider_of_the_results(clone, capfd, provider, end
 def test_a_command_that_rents_droplets_says_so_and_keeps_the_cost_limit(clone, provider):  # noqa: F811
     measure("v1.34.12", "cpu", facts={"provider": provider})
     measure("v1.37.1", "cpu", facts={"provider": provider}, inputs={"param/pairs": 5})
-    experiment = Experiment.find(None)
+    experiment = find_experiment(None)
     reader = Reader(experiment, Flags(max_cost=0.5))
     with pytest.raises(ResultsError) as refusal:
         reader.read_analyses(Store(experiment.results))

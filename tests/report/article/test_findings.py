@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
 from lab.report.article import remarks as article_remarks
 from lab.report.article import values as article_values
@@ -23,7 +23,7 @@ from lab.stages import by_name
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
-EXPERIMENT = Experiment.load(ROOT)
+EXPERIMENT = read_experiment(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")
 CPU = "the share of CPU"
 
@@ -155,7 +155,7 @@ def test_without_the_file_the_summary_says_so(readings, published, damage):
 def test_other_pods_are_not_beside_the_article(readings, tmp_path, old, new, is_measured_again):
     bundled_results.copy_experiment(tmp_path, stages=())
     edit(tmp_path / "manifests/cases.toml", old, new)
-    experiment = Experiment.load(tmp_path)
+    experiment = read_experiment(tmp_path)
     cpu = pick(readings, "cpu")
     if is_measured_again:
         inputs = cpu.stamp.inputs | by_name["cpu"].hash_inputs(experiment)

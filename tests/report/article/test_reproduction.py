@@ -7,7 +7,7 @@ import pytest
 
 from lab.claims import history
 from lab.core.model import Verdict
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses
 from lab.report.article import claims as article
 from lab.report.article.reproduction import describe_for_report, list_sentences
@@ -20,7 +20,7 @@ from lab.results.tables import group_attempts
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
-EXPERIMENT = Experiment.load(ROOT)
+EXPERIMENT = read_experiment(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")
 AFFECTED = "v1.34.12"
 FIXED = "v1.37.1"

@@ -7,7 +7,7 @@ import pytest
 from lab.claims import history
 from lab.claims.language import EffectRow, parse_claims
 from lab.core.model import Verdict
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses, format_answer
 from lab.report.ending import tables as terminal
 from lab.report.ending.opening import format_opening
@@ -19,7 +19,7 @@ from lab.results.tables import group_attempts
 from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
-EXPERIMENT = Experiment.load(ROOT)
+EXPERIMENT = read_experiment(ROOT)
 CLAIMS = history.read(ROOT / "CLAIM.md")
 AFFECTED = "v1.34.12"
 FIXED = "v1.37.1"
@@ -120,7 +120,7 @@ def test_a_run_of_one_stage_concludes_with_its_main_finding(readings, stage, aff
 
 def test_the_build_time_opens_with_the_measured_factor_although_it_missed_the_prediction():
     folder = ROOT / "experiments/build-time"
-    experiment = Experiment.load(folder)
+    experiment = read_experiment(folder)
     claims = history.read(folder / "CLAIM.md")
     attempts = [attempt for attempt in Store(folder / "results").attempts() if attempt.is_reference]
     (analysis,) = build_analyses(group_attempts(read_all(attempts, claims), experiment), claims.claims, experiment)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims import history
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.report.analysis import build_analyses, format_answer
 from lab.report.ending import tables as terminal
 from lab.report.page import html as page
@@ -22,7 +22,7 @@ from tests.conftest import ROOT
 from tests.helpers import bundled_results
 
 AFFECTED = "1.34 to 1.36;\n1.37, fix off"
-EXPERIMENT = Experiment.load(ROOT)
+EXPERIMENT = read_experiment(ROOT)
 
 
 @pytest.fixture(scope="module")

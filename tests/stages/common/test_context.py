@@ -5,8 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import CommandError
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment, read_experiment
 from lab.kubernetes.responses import Response
 from lab.stages.common import context
 from lab.stages.common.context import StageContext
@@ -26,7 +26,7 @@ def make_cluster(*pods):
 def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     monkeypatch.setattr(context, "POLICY_S", 0)
     cluster = make_cluster()
-    experiment = Experiment.load(ROOT / "experiments" / "cure")
+    experiment = read_experiment(ROOT / "experiments" / "cure")
     ctx = context.StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
     ctx.apply_objects("cpu")
     cluster.reset_mock()
@@ -44,7 +44,7 @@ def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
 
 @pytest.mark.parametrize(("changes", "is_replaced"), [({"busy": 2}, True), ({}, False)])
 def test_a_pod_of_an_earlier_stage_is_reused_only_with_the_same_load(tmp_path, changes, is_replaced):
-    experiment = Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
+    experiment = assemble_experiment(tmp_path, {"cases": {"b": {}}}, {})
     pod = {"metadata": {"name": "b", "namespace": "lab", "uid": "1"}, "spec": experiment.render_spec("b")}
     cluster = make_cluster(pod)
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
@@ -57,7 +57,7 @@ def reject(stderr):
 
 
 def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
-    experiment = Experiment.from_cases(tmp_path, {}, {"web": Case(name="web", spec={"containers": [{"name": "a"}]})})
+    experiment = assemble_experiment(tmp_path, {}, {"web": Case(name="web", spec={"containers": [{"name": "a"}]})})
     cluster = Mock()
     cluster.kubectl.get.return_value = {"items": []}
     stderr = 'The Pod "web" is invalid: spec.x: Forbidden'
@@ -73,7 +73,7 @@ def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
 )
 def test_a_pod_that_only_server_side_apply_rejects_is_created(tmp_path, error, is_created):
     cluster = make_cluster()
-    experiment = Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
+    experiment = assemble_experiment(tmp_path, {"cases": {"b": {}}}, {})
     cluster.kubectl.apply.side_effect = CommandError(error)
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
 
@@ -87,7 +87,7 @@ def test_a_pod_records_that_the_node_could_not_run_its_services(tmp_path, has_se
         "web": Case(name="web", spec={"containers": [{"name": "a"}]}),
         "db": Case(template="", objects=({"kind": "Service", "metadata": {"name": "db"}},)),
     }
-    experiment = Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases)
+    experiment = assemble_experiment(tmp_path, {"node": {"real_images": True}}, cases)
     cluster = make_cluster()
     cluster.has_services = has_services
     cluster.kubectl.post.return_value = reject("The Pod is invalid")

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import NodeError, WaitTimeout
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment
 from lab.nodes import host
 from lab.stages import qos_class
 from lab.stages.common import displacement
@@ -58,7 +58,7 @@ def make_context(machine, tmp_path, monkeypatch):
         monkeypatch.setattr(StageContext, "_wait_started", wait_started)
         cluster = Mock(node=machine.node, texts=load("v1.37.1", "class"))
         cluster.kubectl.get = get
-        experiment = Experiment.from_cases(tmp_path, {"cases": {"web": case or {}}}, {})
+        experiment = assemble_experiment(tmp_path, {"cases": {"web": case or {}}}, {})
         return StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
 
     return make

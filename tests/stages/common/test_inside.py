@@ -10,8 +10,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import UsageError, WaitTimeout
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import assemble_experiment
 from lab.experiment.loads import build_init_command
 from lab.experiment.schema import Load
 from lab.results.store import Store
@@ -29,7 +29,7 @@ LOCKED = {"readOnlyRootFilesystem": True}
 def make(load, volume=None, **container):
     spec = {"containers": [{"name": "app", **container}], "volumes": [{"name": "data", **(volume or {"emptyDir": {}})}]}
     data = {"cases": {"web": load}, "steps": [{"name": "start", "apply": "web"}]}
-    return Experiment.from_cases(ROOT, data, {"web": Case(name="web", spec=spec)})
+    return assemble_experiment(ROOT, data, {"web": Case(name="web", spec=spec)})
 
 
 def read_raw(name):

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.runner import claim_check
 from lab.stages import by_name
 from lab.stages.common import helper_pods, policies
@@ -92,4 +92,4 @@ def test_only_a_quota_on_pods_keeps_them_apart(tmp_path, key, is_refused):
     (tmp_path / "manifests/quota.yaml").write_text(
         yaml.safe_dump(build("ResourceQuota", "q", "shop", {"hard": {key: 1}}))
     )
-    assert bool(policies.explain_conflict(CLASS, Experiment.load(tmp_path))) == is_refused
+    assert bool(policies.explain_conflict(CLASS, read_experiment(tmp_path))) == is_refused

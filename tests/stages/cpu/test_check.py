@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.core.model import UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages.common.contract import Setup
 from lab.stages.cpu.stage import validate
@@ -16,7 +16,7 @@ def test_pods_must_fit_next_to_the_neighbour(tmp_path):
     (tmp_path / "manifests" / "cases.toml").write_text(
         '[cases.small]\nrequests = { cpu = "900m" }\n[cases.large]\nrequests = { cpu = "1" }\n'
     )
-    experiment = Experiment.load(tmp_path)
+    experiment = read_experiment(tmp_path)
 
     validate(Setup(experiment=experiment, cells=(), node=NodeSettings(cpus=3)))
     with pytest.raises(UsageError, match=r"pod large .* cpus = 3"):
@@ -29,4 +29,4 @@ def test_reserved_cpus_are_not_available_to_the_pods(tmp_path, setting):
     (tmp_path / "manifests" / "cases.toml").write_text(f'kubelet.{setting}\ncases.web.requests.cpu = "500m"')
 
     with pytest.raises(UsageError, match="cpus = 3"):
-        validate(Setup(experiment=Experiment.load(tmp_path), cells=(), node=NodeSettings(cpus=2)))
+        validate(Setup(experiment=read_experiment(tmp_path), cells=(), node=NodeSettings(cpus=2)))

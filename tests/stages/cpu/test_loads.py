@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from lab.core.model import EXIT_OK
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.loads import SPIN
 from lab.results.identity.revisions import CURRENT, WRITTEN_LOADS, list_missed_changes
 from lab.results.store import Store
@@ -55,7 +55,7 @@ def test_a_window_that_lacks_one_of_several_processes_is_invalid():
 
 def test_an_attempt_whose_load_was_replaced_says_so_and_shares_no_table(clone, capfd):  # noqa: F811
     edit(clone / "manifests/cases.toml", "busy = 1", "busy = 3")
-    experiment = Experiment.load(clone)
+    experiment = read_experiment(clone)
     store = Store(experiment.results)
     old, new, *_ = store.attempts(stage="cpu")
     extra = old.extra | {"sources": experiment.source_digest}
@@ -73,7 +73,7 @@ def test_an_attempt_whose_load_was_replaced_says_so_and_shares_no_table(clone, c
 
 def test_a_load_that_was_edited_later_is_not_blamed_on_a_release(clone):  # noqa: F811
     edit(clone / "manifests/cases.toml", "busy = 1", "busy = 2")
-    experiment = Experiment.load(clone)
+    experiment = read_experiment(clone)
     attempt, *_ = Store(experiment.results).attempts(stage="cpu")
     earlier = replace(attempt, extra=attempt.extra | {"revision": WRITTEN_LOADS - 1})
 

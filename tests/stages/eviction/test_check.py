@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from lab.core.model import Cell, UsageError
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
+from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
@@ -33,7 +34,7 @@ def make_experiment(tmp_path):
     def make(cases: str = PODS) -> Experiment:
         (tmp_path / "manifests").mkdir()
         (tmp_path / "manifests" / "cases.toml").write_text(cases)
-        return Experiment.load(tmp_path)
+        return read_experiment(tmp_path)
 
     return make
 

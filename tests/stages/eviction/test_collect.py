@@ -11,7 +11,7 @@ import pytest
 
 from lab.core.formatting import MIB
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
-from lab.experiment import Experiment
+from lab.experiment.loading import assemble_experiment
 from lab.nodes import host, page_cache
 from lab.nodes.host import Completed
 from lab.stages import by_name
@@ -370,7 +370,7 @@ def test_the_hog_does_not_wait_for_a_critical_pod():
 )
 def test_other_loads_may_add_to_a_working_set_until_it_is_steady(tmp_path, load, samples_mib):
     ctx = FakeNode().ctx
-    ctx.experiment = Experiment.from_cases(tmp_path, {"cases": {"web": {"memory_mib": 50, **load}}}, {})
+    ctx.experiment = assemble_experiment(tmp_path, {"cases": {"web": {"memory_mib": 50, **load}}}, {})
     remaining = list(samples_mib)
 
     def measure(script, file, *args, timeout_s):

@@ -8,7 +8,7 @@ from pathlib import Path
 from unittest.mock import MagicMock, Mock, patch
 
 from lab.core.model import Cell, Environment
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.pki import CERTIFICATE_SUBJECTS, Pki

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.model import Environment, LabError, Stamp
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.kubernetes.contract import Cluster
 from lab.results.identity import revisions
 from lab.results.store import Store

@@ -15,7 +15,8 @@ import yaml
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON
-from lab.experiment import NAMESPACE, NODE
+from lab.experiment.schema import NAMESPACE
+from lab.experiment.substitution.table import NODE
 from tests.stages.requests.cluster import NODE_LOST_S, REACTION_S, FakeCluster
 from tests.stages.requests.journal import KERNEL, KUBELET
 

@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import Cell, Gate
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
+from lab.experiment.model import Experiment
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.responses import STATIC_POD_PATH
 
@@ -55,7 +56,7 @@ class Scenario:
         (folder / "manifests").mkdir()
         for name, text in {**self.manifests, "cases.toml": self.cases}.items():
             (folder / "manifests" / name).write_text(text)
-        return Experiment.load(folder)
+        return read_experiment(folder)
 
 
 def run_steps(*steps: str, cases: str = "", **fields) -> Scenario:

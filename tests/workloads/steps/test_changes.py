@@ -8,7 +8,7 @@ import pytest
 
 from lab.claims import history
 from lab.core.old_rules import OldRule
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.identity.revisions import list_missed_changes
 from lab.results.reading import read
 from lab.results.store import Store
@@ -140,7 +140,7 @@ def test_only_earlier_attempts_with_probes_are_set_apart(name, results, is_apart
     folder = ROOT / "experiments" / name
     attempt = replace(Store(ROOT / results).attempts(stage="steps")[0], extra={"revision": 7})
 
-    assert bool(list_missed_changes(attempt, Experiment.load(folder))) == is_apart
+    assert bool(list_missed_changes(attempt, read_experiment(folder))) == is_apart
 
 
 @pytest.mark.parametrize("state", [{"waiting": {}}, {"terminated": {"reason": "ContainerStatusUnknown"}}])

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from lab.core.model import CommandError, ComponentRefusal, WaitTimeout
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
 from lab.stages import by_name
@@ -74,7 +74,7 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
     cluster.node.host.run.return_value.stdout = "{}"
     cluster.swap.return_value.node.host.run.return_value.stdout = ADMITTED
     ctx = StageContext(
-        cluster=cluster, experiment=Experiment.load(tmp_path), save=print, params={}, seed=0, progress=print
+        cluster=cluster, experiment=read_experiment(tmp_path), save=print, params={}, seed=0, progress=print
     )
     execute(ctx, Step(name="a", **action))
     assert list_changes(cluster) == [expected]
@@ -83,7 +83,7 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
 def test_a_step_observes_the_effect_of_its_own_action(tmp_path):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "cases.toml").write_text(CASES)
-    experiment = Experiment.load(tmp_path)
+    experiment = read_experiment(tmp_path)
     status = {"name": "main", "restartCount": 0, "state": {}}
     pod = {
         "metadata": {"name": "web"},
@@ -144,7 +144,7 @@ def test_accepted_pods_are_waited_for_when_another_is_rejected(tmp_path):
     (tmp_path / "manifests").mkdir()
     cases = '[cases.a]\n[cases.b]\n[[steps]]\nname = "start"\napply = ["a", "b"]\ndeadline_s = 0\n'
     (tmp_path / "manifests" / "cases.toml").write_text(cases)
-    ctx = MagicMock(experiment=Experiment.load(tmp_path))
+    ctx = MagicMock(experiment=read_experiment(tmp_path))
     ctx.cluster.is_kubelet_stopped = False
     ctx.create_pod.side_effect = [respond('The Pod "a" is invalid'), respond()]
     ctx.list_pods.return_value = {"b": {"metadata": {}, "status": {"phase": "Pending"}}}

@@ -8,8 +8,8 @@ import pytest
 
 from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
 from lab.core.partial_text import CUT, get_parts
-from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.loading import read_experiment
 from lab.experiment.masking import Masker
 from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Completed
@@ -31,7 +31,7 @@ NO_PROGRAM = (
 def load(folder, action):
     (folder / "manifests").mkdir()
     (folder / "manifests" / "cases.toml").write_text(START + action)
-    return Experiment.load(folder)
+    return read_experiment(folder)
 
 
 @pytest.fixture
@@ -175,7 +175,7 @@ def test_a_patch_of_a_workload_that_the_lab_replaces_is_refused(tmp_path, manife
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests/job.yaml").write_text(manifest)
     steps = [{"name": "start", "apply": "queued"}, {"name": "place", "patch": {"object": target, "body": {}}}]
-    experiment = replace(Experiment.load(tmp_path), step_tables=steps)
+    experiment = replace(read_experiment(tmp_path), step_tables=steps)
     with pytest.raises(UsageError, match=f"step 'place': the lab creates only a pod in place of {target}: .*--keep"):
         stage.STAGE.validate(Setup(experiment=experiment, cells=[Cell(distro="upstream", version="v1.37.1")]))
 

@@ -7,7 +7,7 @@ import pytest
 
 from lab.claims.language import parse_claims
 from lab.core.old_rules import OldRule
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.workloads.pod_history.timeline import Kind
@@ -173,7 +173,7 @@ def test_a_starved_probe_is_not_held_against_a_pod_that_has_recovered():
 def test_a_misspelt_kind_is_refused_and_never_holds(expression):
     def check(text):
         fields = f'id: c\nstage: steps\ntitle: T\nwhen: "True"\npredict: {json.dumps(text)}\nfalsify: "False"'
-        return list(find_errors(parse_claims(f"```yaml\n{fields}\n```"), Experiment.load(FOLDER)))
+        return list(find_errors(parse_claims(f"```yaml\n{fields}\n```"), read_experiment(FOLDER)))
 
     wrong = expression.replace("EVENTS", EVENTS)
     right = wrong.replace("unready!", "preempted") + " and steps.start.answer == 'accepted'"

@@ -7,13 +7,13 @@ from unittest.mock import MagicMock
 import pytest
 
 from lab.core.model import NodeError, WaitTimeout
-from lab.experiment import Experiment
+from lab.experiment.loading import read_experiment
 from lab.results.store import Store
 from lab.workloads.steps import hog, stage
 from tests.conftest import ROOT
 
-PRESSURE = Experiment.load(ROOT / "experiments/pressure")
-SURVIVOR = Experiment.load(ROOT / "examples/survivor")
+PRESSURE = read_experiment(ROOT / "experiments/pressure")
+SURVIVOR = read_experiment(ROOT / "examples/survivor")
 OBSERVATION = (
     '9999999999.000000 node kubelet[1]: I0101 00:00:00.000000 1 helpers.go:1] "Eviction manager:" '
     'log="observations" signal="memory.available" available="{}Mi" capacity="4Gi"\n'

@@ -9,7 +9,8 @@ from unittest.mock import MagicMock
 import pytest
 
 from lab.core.model import Cell, UsageError, WaitTimeout
-from lab.experiment import Experiment, upgrade_path
+from lab.experiment import upgrade_path
+from lab.experiment.loading import read_experiment
 from lab.results.store import Store
 from lab.stages.common.contract import Setup
 from lab.workloads.pod_history.timeline import VICTIM_PATTERN, Kind
@@ -18,7 +19,7 @@ from lab.workloads.steps import upgrade, waits
 from tests.conftest import ROOT
 from tests.helpers.captures import read_tables
 
-RESIZE = Experiment.load(ROOT / "experiments" / "resize")
+RESIZE = read_experiment(ROOT / "experiments" / "resize")
 
 
 @pytest.mark.parametrize(

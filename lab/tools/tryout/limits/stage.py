@@ -10,7 +10,7 @@ from msgspec import structs
 
 from lab.core.formatting import MIB, group_pairs
 from lab.core.model import JSON, CommandError
-from lab.experiment import Experiment
+from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.kubernetes.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping

@@ -1,0 +1,194 @@
+"""Read and check an experiment's files."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from lab.core.bundled import BUNDLED
+from lab.core.model import JSON, UsageError, sha256_json
+from lab.experiment import legacy
+from lab.experiment.cases import HELPERS, Case, decode_case
+from lab.experiment.decode import decode
+from lab.experiment.files import (
+    Manifests,
+    could_change_measurements,
+    find_misnamed,
+    hash_files,
+    read_cases,
+    read_folder,
+)
+from lab.experiment.location import find_folder
+from lab.experiment.mistakes import list_invalid_quantities
+from lab.experiment.model import Experiment
+from lab.experiment.program import Program
+from lab.experiment.schema import (
+    CasesFile,
+    StageSettings,
+    Step,
+    to_tuple,
+)
+from lab.experiment.templates import TEMPLATES, load_templates
+from lab.experiment.unread import WHAT_IS_READ, describe_unread
+
+
+def read_experiment(folder: Path) -> Experiment:
+    """Read ``manifests/``; raise UsageError with the name of an invalid file."""
+    path = folder / "manifests" / "cases.toml"
+    manifests = read_folder(path.parent)
+    misnamed_files = list(find_misnamed(folder))
+    if not manifests.pods and not path.exists():
+        unread = [f"{file} is not read under that name" for file in misnamed_files]
+        unread += [*manifests.warnings, *describe_unread(path.parent, misnamed_files)]
+        hints = "".join(f"; {text}" for text in unread)
+        raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
+    cases = _build_cases(manifests)
+    data = read_cases(path) if path.exists() else {}
+    try:
+        experiment = assemble_experiment(folder, data, cases)
+    except UsageError as error:
+        source = path if data else path.parent
+        raise UsageError(f"{source}: {error}") from error
+    warnings = list(manifests.warnings)
+    warnings += [f"{path}: {warning}" for warning in experiment.warnings]
+    misnamed = []
+    for file in misnamed_files:
+        stands_for_cases = file.name.lower().startswith("case") and not path.exists()
+        if stands_for_cases and could_change_measurements(file):
+            misnamed.append(f"{file} is not read: rename it to {path}")
+        else:
+            warnings.append(f"{file} is not read: {WHAT_IS_READ}")
+    warnings += describe_unread(path.parent, {path, *misnamed_files, *_list_used_files(experiment)})
+    mistakes = dict(manifests.mistakes)
+    for name, case in experiment.cases.items():
+        if texts := _list_template_mistakes(case):
+            mistakes[name] = [f"{path}: cases.{name}: {text}" for text in texts]
+    source_files = hash_files(path.parent)
+    return replace(
+        experiment,
+        warnings=tuple(warnings),
+        misnamed=tuple(misnamed),
+        mistakes=mistakes,
+        kinds=manifests.kinds,
+        replicated=frozenset(manifests.replicated),
+        merges_namespaces=True,
+        source_digest=sha256_json(source_files),
+        source_files=source_files,
+    )
+
+
+def make_empty_experiment(folder: Path, error: str) -> Experiment:
+    """Return the empty experiment that stands for one that cannot be loaded."""
+    return replace(assemble_experiment(folder, {}, {}), load_error=error)
+
+
+def assemble_experiment(folder: Path, data: JSON, cases: dict[str, Case]) -> Experiment:
+    """Combine the cases from manifests with the content of ``cases.toml``."""
+    converted, helpers = legacy.convert(data)
+    converted, warnings = legacy.tolerate(converted)
+    file = decode(converted, CasesFile)
+    warnings += _list_resize_warnings(file.steps)
+    for name, table in file.cases.items():
+        manifest = cases.get(name, Case())
+        if manifest.objects:
+            raise UsageError(f"cases.{name}: the manifest with this name is not a pod; choose another name")
+        cases[name] = decode_case(name, table, manifest)
+    if reserved := cases.keys() & HELPERS:
+        raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
+    for stage, settings in file.stages.items():
+        _check_own_keys(stage, converted["stages"][stage])
+        _check_case_names(stage, settings, cases)
+    templates = load_templates(folder, data.get("defaults", {}))
+    built_in = {name: decode_case(name, table) for name, table in (HELPERS | helpers).items()}
+    program = None
+    if file.node.program is not None:
+        program = Program.find(folder, file.node.program)
+    experiment = Experiment(
+        folder=folder,
+        results=folder / "results",
+        cases=built_in | cases,
+        pods=tuple(name for name, case in cases.items() if case.is_pod),
+        stages=file.stages,
+        kubelet=file.kubelet,
+        node=file.node,
+        program=program,
+        images={reference: folder / archive for reference, archive in file.images.items()},
+        presets=file.presets,
+        step_tables=data.get("steps", []),
+        templates=templates,
+        warnings=tuple(warnings),
+    )
+    for name in cases:
+        experiment.render(name)
+    return experiment
+
+
+def find_experiment(path: Path | None, versions: Sequence[str] = ()) -> Experiment:
+    """Load the experiment at ``path``, else in the working directory or a parent, else the bundled one."""
+    if folder := find_folder(path, versions):
+        return read_experiment(folder)
+    return replace(read_experiment(BUNDLED), results=Path("results"))
+
+
+def _list_used_files(experiment: Experiment) -> list[Path]:
+    """Return the templates, image archives and program. Loading has rendered every case but the built-in ones."""
+    names = {case.template for case in experiment.cases.values() if case.template}
+    names.update(template.name for template in TEMPLATES.glob("*.j2"))
+    if experiment.templates.cache is not None:
+        names.update(str(template.name) for template in experiment.templates.cache.values())
+    files = [experiment.folder / "manifests" / name for name in names]
+    files += experiment.images.values()
+    if experiment.program:
+        files.append(experiment.program.path)
+    return files
+
+
+def _build_cases(manifests: Manifests) -> dict[str, Case]:
+    cases = {}
+    for name, spec in manifests.pods.items():
+        cases[name] = Case(
+            name=name,
+            spec=spec,
+            metadata=manifests.metadata[name],
+            written_namespace=manifests.namespaces[name],
+            origin=manifests.origins[name],
+            location=manifests.locations[name],
+            new_volumes=manifests.new_volumes[name],
+        )
+    for name, objects in manifests.objects.items():
+        cases[name] = Case(template="", objects=tuple(objects))
+    return cases
+
+
+def _check_own_keys(stage: str, table: JSON) -> None:
+    owners = {"default_quota": "quota", "duration_s": "watch", "manifest": "dry-run", "sequential": "watch"}
+    for key, owner in owners.items():
+        if key in table and stage != owner:
+            raise UsageError(f"stages.{stage}.{key}: only the {owner} stage has this key; remove it")
+
+
+def _check_case_names(stage: str, settings: StageSettings, cases: Mapping[str, Case]) -> None:
+    known = {*cases, *HELPERS}
+    for key in ("pods", "objects", "compare", "neighbour"):
+        names = to_tuple(getattr(settings, key))
+        if unknown := set(names) - known:
+            available = ", ".join(cases)
+            raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {available}")
+
+
+def _list_template_mistakes(case: Case) -> list[str]:
+    container_resources = {"requests": case.requests, "limits": case.limits}
+    return [*list_invalid_quantities(container_resources), *list_invalid_quantities(case.pod_resources)]
+
+
+def _list_resize_warnings(steps: Sequence[Step]) -> list[str]:
+    """The API server's refusal is a result, which the experiment may be about."""
+    warnings = []
+    for step in steps:
+        if step.resize is None:
+            continue
+        resources = {"requests": step.resize.requests, "limits": step.resize.limits}
+        for text in list_invalid_quantities(resources):
+            warnings.append(f"step {step.name!r}: {text}; the API server will refuse this resize")
+    return warnings

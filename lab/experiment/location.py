@@ -1,0 +1,48 @@
+"""Find the folder of the experiment that the user means."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.core.model import UsageError
+
+
+def find_folder(path: Path | None, versions: Sequence[str] = ()) -> Path | None:
+    """Return ``path``, else the working directory or the parent that has a CLAIM.md, else None.
+
+    ``versions`` are those that the user has asked for, which an error repeats in the command that it suggests.
+    """
+    if path and path.exists() and not path.is_dir():
+        raise UsageError(f"{path} is a file, not the folder of an experiment. {_advise_on_file(path, versions)}")
+    if path and not path.is_dir():
+        raise UsageError(f"folder {path} does not exist")
+    candidates = [path] if path else [Path.cwd(), *Path.cwd().parents]
+    for folder in candidates:
+        if (folder / "CLAIM.md").exists():
+            return folder
+    if path:
+        raise UsageError(f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`")
+    return None
+
+
+def _advise_on_file(file: Path, versions: Sequence[str]) -> str:
+    if folder := _find_owner(file):
+        return f"Name its folder instead: {shlex.quote(str(folder))}"
+    if file.suffix.lower() not in (".yaml", ".yml", ".json"):
+        return "Name a folder that has a CLAIM.md, or see --help for the options that take a file"
+    command = ["lab", "try", str(file)]
+    if versions:
+        command += ["--versions", ",".join(versions)]
+    return f"To measure the pods of a manifest, run:\n  {shlex.join(command)}"
+
+
+def _find_owner(file: Path) -> Path | None:
+    """Return the experiment that has this file among its claims, manifests or results."""
+    absolute = Path(os.path.abspath(file))
+    for entry in (absolute, *absolute.parents):
+        if entry.name in ("CLAIM.md", "manifests", "results") and (entry.parent / "CLAIM.md").exists():
+            return entry.parent if file.is_absolute() else Path(os.path.relpath(entry.parent))
+    return None

@@ -1,0 +1,292 @@
+"""A loaded experiment, and how it renders its cases."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import jinja2
+import yaml
+from msgspec import structs
+
+from lab.core import node_scripts
+from lab.core.model import JSON, UsageError
+from lab.experiment import legacy
+from lab.experiment.cases import HELPERS, Case
+from lab.experiment.decode import decode
+from lab.experiment.loads import build_command
+from lab.experiment.program import Program
+from lab.experiment.render import render_objects, render_pod
+from lab.experiment.schema import (
+    NAMESPACE,
+    Load,
+    NodeSettings,
+    Preset,
+    StageSettings,
+    Step,
+    to_tuple,
+)
+from lab.experiment.services import list_reachable_hosts
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.table import NODE, substitute
+from lab.experiment.variables import list_variables, render_template
+from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
+from lab.manifest.yaml_values import read_values
+
+
+@dataclass(frozen=True, kw_only=True)
+class Experiment:
+    """A loaded experiment. ``cases`` includes the built-in cases; ``pods`` names only the experiment's own pods."""
+
+    folder: Path
+    results: Path
+    cases: Mapping[str, Case]
+    pods: tuple[str, ...]
+    stages: Mapping[str, StageSettings]
+    kubelet: Mapping[str, Any]
+    node: NodeSettings
+    program: Program | None
+    images: Mapping[str, Path]
+    """Image archives by reference. Other images come from their registries."""
+    presets: Mapping[str, Preset]
+    step_tables: list[JSON]
+    """The steps exactly as written: the stamp depends on their key order and omitted defaults."""
+    templates: jinja2.Environment = field(repr=False)
+    warnings: tuple[str, ...] = ()
+    misnamed: tuple[str, ...] = ()
+    """Errors about a misnamed ``cases.toml``. They stop a run, but stored results remain readable."""
+    mistakes: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The invalid quantities and misspelt fields of each pod. They stop only a run that uses the pod."""
+    kinds: Mapping[str, str] = field(default_factory=dict)
+    """The kind of the manifest from which each pod comes."""
+    replicated: frozenset[str] = frozenset()
+    """The pods whose workloads ask for another number of pods than one."""
+    merges_namespaces: bool = False
+    """Whether the manifests of all namespaces share one. `lab try` places each pod with its own policies instead."""
+    load_error: str = ""
+    """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
+    source_digest: str = ""
+    """The hash of the files in ``manifests/``. Unlike their rendering, it does not depend on the lab's release."""
+    source_files: Mapping[str, str] = field(default_factory=dict)
+    """The checksum of each of those files."""
+    renders_legacy: bool = False
+    """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
+    renders_retired_rows: bool = False
+    """Whether to substitute real images as releases up to 0.5.0 did, which also only serves that purpose."""
+    _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """Every stored attempt is compared with the same pods, which are slow to render."""
+    stage_inputs: dict[Hashable, JSON] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """The same for the digests of the pods and settings, by stage."""
+
+    @property
+    def is_fallback(self) -> bool:
+        """Whether the bundled experiment is used because the working directory has none."""
+        return self.results.parent != self.folder
+
+    @cached_property
+    def scripts(self) -> Mapping[str, str]:
+        """The node scripts by name. All experiments use those of the installation."""
+        return node_scripts.read_scripts()
+
+    @cached_property
+    def edited_scripts(self) -> frozenset[str]:
+        """The names of the node scripts that the user has edited."""
+        return node_scripts.find_edited(self.scripts)
+
+    @cached_property
+    def steps(self) -> list[Step]:
+        """The decoded steps."""
+        tables = [legacy.convert_step(table) for table in self.step_tables]
+        return decode(tables, list[Step], "steps")
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """A distinct display label for every pod, in the order of the experiment."""
+        labels = {name: self.cases[name].label or name for name in self.pods}
+        taken = list(labels.values())
+        taken += [name for name, label in labels.items() if label != name]
+        distinct = dict(labels)
+        for name, label in labels.items():
+            if label != name and taken.count(label) > 1:
+                distinct[name] = f"{label} ({name})"
+        return distinct
+
+    @property
+    def writes_to_disk(self) -> bool:
+        """Whether the pods may fill the node's disk."""
+        loads = []
+        for case in self.cases.values():
+            loads += case.list_loads()
+        return self.node.real_images or any(load.file_mib or load.write_mib for load in loads)
+
+    @property
+    def uses_services(self) -> bool:
+        """Whether the pods run their own programs and there is a Service, so that the node needs cluster DNS."""
+        if not self.node.real_images:
+            return False
+        for case in self.cases.values():
+            if any(obj.get("kind") == SERVICE for obj in case.objects):
+                return True
+        return False
+
+    @property
+    def runs_in_containers(self) -> bool:
+        """Whether a step runs a command in a container, for which the API server must reach the kubelet."""
+        return any(step.exec and step.exec.pod for step in self.steps)
+
+    def list_node_commands(self) -> list[str]:
+        """Return the command lines that steps run on the node itself."""
+        lines = []
+        for step in self.steps:
+            if step.exec and step.exec.node:
+                command = step.exec.command
+                lines.append(command if isinstance(command, str) else shlex.join(command))
+        return lines
+
+    def name_pod(self, case: str) -> str:
+        """Return the name of a case's pod in the API. That of a mirror pod ends with the node's name."""
+        return f"{case}-{NODE}" if self.cases[case].static else case
+
+    def list_object_names(self) -> set[tuple[str, str]]:
+        """Return the namespace and name of every object that a stage may apply."""
+        names = set()
+        for case in self.cases:
+            for document in yaml.safe_load_all(self.render(case)):
+                if isinstance(document, dict):
+                    metadata = get_mapping(document, "metadata")
+                    namespace = metadata.get("namespace", "default")
+                    names.add((namespace, str(metadata.get("name"))))
+        return names
+
+    def get_preset(self, name: str) -> Preset:
+        """Return a preset, or raise UsageError."""
+        if name not in self.presets:
+            available = ", ".join(self.presets) or "none"
+            raise UsageError(f"--preset {name}: unknown preset; available: {available}")
+        return self.presets[name]
+
+    def get_settings(self, stage: str) -> StageSettings:
+        """Return the settings of a stage, or the defaults."""
+        return self.stages.get(stage, StageSettings())
+
+    def render(self, name: str, **changes: Any) -> str:
+        """Return the YAML of a case, with some of its fields overridden."""
+        key = (name, *changes.items())
+        if key not in self._renderings:
+            self._renderings[key] = self._render(name, **changes)
+        return self._renderings[key]
+
+    @cached_property
+    def with_legacy_rendering(self) -> Experiment:
+        """The same experiment with ``renders_legacy``."""
+        return replace(self, renders_legacy=True)
+
+    def _render(self, name: str, **changes: Any) -> str:
+        case = structs.replace(self.cases[name], **changes)
+        if self.renders_legacy:
+            case = legacy.restore_sparse_files(case)
+            if case.objects or case.spec:
+                return legacy.render(case, _choose_command(case, changes), self.cases)
+        if case.objects:
+            return render_objects(case.objects, case.namespace)
+        if substituted := self.substitute(name, **changes):
+            return render_pod(substituted)
+        return self._render_template(name, case, changes)
+
+    def _render_template(self, name: str, case: Case, changes: Mapping[str, Any]) -> str:
+        variables = list_variables(case, _choose_command(case, changes))
+        is_idle = variables["command"] == build_command(Load())
+        if "command" in self.templates.globals and is_idle and name not in HELPERS:
+            # The user's variable wins, except over a load, which only the lab's command runs.
+            del variables["command"]
+        try:
+            template = self.templates.get_template(case.template)
+            text = render_template(template, variables)
+            list(read_values(text))  # It limits nesting and aliases.
+            document = yaml.load(text, Loader=yaml.CSafeLoader)
+        except Exception as error:
+            # A template is the user's code, so it can raise anything, as {{ 1 / 0 }} does.
+            raise UsageError(f"cases.{name}: cannot render template {case.template!r}: {error}") from error
+        if not isinstance(document, dict) or "kind" not in document or not get_mapping(document, "metadata"):
+            raise UsageError(f"cases.{name}: template {case.template!r} must give an object with a kind and metadata")
+        return text
+
+    def substitute(self, name: str, **changes: Any) -> Substituted | None:
+        """Return a pod before and after the lab's substitutions, or None if it does not come from a manifest."""
+        case = structs.replace(self.cases[name], **changes)
+        if not case.spec:
+            return None
+        objects = self.index_objects(self.cases[name].namespace)
+        hosts: set[str] = set()
+        if self.uses_services:
+            hosts = list_reachable_hosts(self.cases.values(), case.namespace)
+        return substitute(
+            case,
+            _choose_command(case, changes),
+            objects,
+            has_driver=self.program is not None,
+            real_images=self.node.real_images,
+            hosts=hosts,
+            with_retired_rows=self.renders_retired_rows,
+        )
+
+    def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
+        """Return the objects other than pods by kind and name, without those that only affect other namespaces."""
+        scoped_kinds = ["ResourceQuota"]
+        if self.node.real_images:
+            scoped_kinds += CONFIG_KINDS
+        index = {}
+        for name, case in self.cases.items():
+            if case.is_pod or name in HELPERS:
+                continue
+            objects = case.objects or [yaml.safe_load(self.render(name))]
+            for obj in objects:
+                if not isinstance(obj, dict):
+                    continue
+                kind = obj.get("kind")
+                if kind not in scoped_kinds or case.namespace == namespace:
+                    object_name = obj.get("metadata", {}).get("name")
+                    index[str(kind), object_name] = obj
+        return index
+
+    def render_spec(self, name: str, **changes: Any) -> JSON:
+        """Return the spec of a pod as it is applied, with the overhead of its RuntimeClass."""
+        for document in yaml.load_all(self.render(name, **changes), Loader=yaml.CSafeLoader):
+            if document["kind"] == "Pod":
+                spec = dict(document["spec"])
+                runtime_name = str(spec.get("runtimeClassName"))
+                runtime = self.index_objects().get(("RuntimeClass", runtime_name), {})
+                if overhead := get_mapping(runtime, "overhead").get("podFixed"):
+                    spec["overhead"] = overhead
+                return spec
+        raise UsageError(f"case {name} is not a pod; correct [stages] in cases.toml")
+
+    def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
+        """Render the objects of a stage and the named cases."""
+        selected = self.select_objects(stage) + names
+        return {name: self.render(name, **changes) for name in selected}
+
+    def select_pods(self, stage: str) -> tuple[str, ...]:
+        """Return the pods of a stage: by default, all pods."""
+        return to_tuple(self.get_settings(stage).pods, self.pods)
+
+    def select_objects(self, stage: str) -> tuple[str, ...]:
+        """Return the objects to apply before the pods of a stage: by default, all that no step applies."""
+        in_steps: set[str] = set()
+        for step in self.steps:
+            in_steps.update(to_tuple(step.apply))
+        objects = [name for name, case in self.cases.items() if case.objects]
+        default = tuple(name for name in objects if name not in in_steps)
+        return to_tuple(self.get_settings(stage).objects, default)
+
+
+def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:
+    """A load set by a stage replaces the whole load of the first container."""
+    load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
+    if load:
+        return build_command(Load(**load))
+    return build_command(case)
