@@ -1,4 +1,4 @@
-"""What became of the droplets of a command, and what they cost."""
+"""What became of the rented nodes of a command, and what they cost."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MINIMUM_DOLLARS = Decimal("0.01")
 
 
 class RentalState(Enum):
-    """How a rental ended. DELETED needs the API's confirmation for the droplet and for all that belongs to it."""
+    """How a rental ended. DELETED needs the API's confirmation for the node and for all that belongs to it."""
 
     NOT_CREATED = auto()
     DELETED = auto()
@@ -28,6 +28,10 @@ class Rental:
 
     state: RentalState
     dollars: Decimal = Decimal(0)
+    noun: str = "node"
+    """What the provider calls a node."""
+    companion: str = ""
+    """What is deleted with it, such as a firewall."""
 
 
 def compute_charge(hourly_price: Decimal, seconds: float) -> Decimal:
@@ -38,17 +42,22 @@ def compute_charge(hourly_price: Decimal, seconds: float) -> Decimal:
 
 def describe_rentals(rentals: Sequence[Rental]) -> list[str]:
     """Return a line for each way in which the rentals ended."""
+    if not rentals:
+        return []
+    noun = rentals[0].noun
+    companion = rentals[0].companion
     states = [rental.state for rental in rentals]
     if set(states) == {RentalState.NOT_CREATED}:
-        return ["No droplet was created, so nothing is billed."]
+        return [f"No {noun} was created, so nothing is billed."]
     lines = []
     if deleted := states.count(RentalState.DELETED):
-        firewalls = "its firewall" if deleted == 1 else "their firewalls"
+        subject = count(deleted, noun)
+        if companion:
+            subject += f" and its {companion}" if deleted == 1 else f" and their {companion}s"
         dollars = sum(rental.dollars for rental in rentals)
-        lines.append(f"Deleted {count(deleted, 'droplet')} and {firewalls}. Cost: about ${dollars:.2f}.")
+        lines.append(f"Deleted {subject}. Cost: about ${dollars:.2f}.")
     if kept := states.count(RentalState.KEPT):
-        lines.append(f"Kept {count(kept, 'droplet')}. Billing continues until you run `lab down`.")
+        lines.append(f"Kept {count(kept, noun)}. Billing continues until you run `lab down`.")
     if unconfirmed := states.count(RentalState.UNCONFIRMED):
-        droplets = count(unconfirmed, "droplet")
-        lines.append(f"The cleanup of {droplets} is not confirmed. Billing may continue: run `lab gc`.")
+        lines.append(f"The cleanup of {count(unconfirmed, noun)} is not confirmed. Billing may continue: run `lab gc`.")
     return lines

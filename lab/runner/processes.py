@@ -6,6 +6,7 @@ import os
 import traceback
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from functools import partial
 from multiprocessing import connection
 
@@ -115,7 +116,9 @@ def _report_rentals(exits: Collection[CellExit], started: int, lab: Lab) -> None
     if lab.provider.last_rental is None:
         return
     reported = [result.rental for result in exits if result.rental]
-    unreported = [Rental(RentalState.UNCONFIRMED)] * (started - len(reported))
+    unreported = [replace(lab.provider.last_rental, state=RentalState.UNCONFIRMED, dollars=Decimal(0))] * (
+        started - len(reported)
+    )
     for rental in reported + unreported:
         lab.display.add_rental(rental)
 

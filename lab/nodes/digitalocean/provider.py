@@ -61,6 +61,7 @@ SSH_S = 300.0
 POLL_S = 3.0
 MAX_NAME_LENGTH = 39
 """Keeps the droplet's name, which becomes its host name, within 63 characters."""
+make_rental = partial(Rental, noun="droplet", companion="firewall")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +84,7 @@ class DropletProvider(folders.FolderProvider):
     _options: DropletOptions
     default_condition = "a DigitalOcean token is set"
     is_rented = True
-    last_rental = Rental(RentalState.NOT_CREATED)
+    last_rental = make_rental(RentalState.NOT_CREATED)
     steal_remedy = f"the droplet shares its CPUs, so measure again on dedicated ones, such as `--size {DEDICATED_SIZE}`"
 
     @classmethod
@@ -251,7 +252,7 @@ class DropletProvider(folders.FolderProvider):
             # The monotonic clock stops while this machine sleeps, and the bill does not.
             started_s = time.time()
             try:
-                self.last_rental = Rental(RentalState.UNCONFIRMED)
+                self.last_rental = make_rental(RentalState.UNCONFIRMED)
                 node = self._create(folder, cloud_name)
                 yield replace(node, set_up=partial(_set_up, node.host, files))
             finally:
@@ -260,7 +261,7 @@ class DropletProvider(folders.FolderProvider):
                         node.host.close()
                     if node is not None and keep():
                         folders.keep(folder, expires_s)
-                        self.last_rental = Rental(RentalState.KEPT)
+                        self.last_rental = make_rental(RentalState.KEPT)
                     else:
                         self.last_rental = self._end_rental(cloud_name, started_s)
 
@@ -268,9 +269,9 @@ class DropletProvider(folders.FolderProvider):
         """Delete a node that was requested at the Unix time ``started_s``."""
         droplets = self._remove(cloud_name)
         if not droplets:
-            return Rental(RentalState.NOT_CREATED)
+            return make_rental(RentalState.NOT_CREATED)
         charge = compute_charge(self.hourly_price(), time.time() - started_s)
-        return Rental(RentalState.DELETED, droplets * charge)
+        return make_rental(RentalState.DELETED, droplets * charge)
 
     def _load_resources(self, cloud_name: CloudName) -> Resources:
         from lab.nodes.digitalocean.resources import Resources

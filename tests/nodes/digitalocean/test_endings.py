@@ -11,6 +11,7 @@ import psutil
 import pytest
 
 from lab.core.rentals import Rental, RentalState, compute_charge, describe_rentals
+from lab.nodes.digitalocean.provider import make_rental
 from tests.conftest import ROOT
 from tests.nodes.cloud import TOKEN, Cloud, serving
 
@@ -100,8 +101,8 @@ def test_a_killed_cell_is_no_deletion(run):
 
 
 def test_each_ending_is_counted_apart():
-    rentals = [Rental(state) for state in RentalState if state is not RentalState.DELETED]
-    rentals.append(Rental(RentalState.DELETED, Decimal("0.01")))
+    rentals = [make_rental(state) for state in RentalState if state is not RentalState.DELETED]
+    rentals.append(make_rental(RentalState.DELETED, Decimal("0.01")))
 
     kept = "Kept 1 droplet. Billing continues until you run `lab down`."
     assert describe_rentals(rentals) == [ONE_DELETED, kept, UNCONFIRMED]
@@ -113,3 +114,8 @@ def test_each_ending_is_counted_apart():
 )
 def test_a_droplet_is_billed_by_the_second_with_two_minimums(price, seconds, dollars):
     assert compute_charge(Decimal(price), seconds) == Decimal(dollars)
+
+
+def test_the_nodes_of_another_cloud_are_no_droplets():
+    rental = Rental(RentalState.DELETED, Decimal("0.01"), noun="server")
+    assert describe_rentals([rental] * 2) == ["Deleted 2 servers. Cost: about $0.02."]

@@ -14,13 +14,13 @@ from urllib3.util import connection
 
 from lab.cli.main import main
 from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError, WaitTimeout, mask_secrets
-from lab.core.rentals import Rental, RentalState
+from lab.core.rentals import RentalState
 from lab.core.signals import SIGNALS, interrupt_on_signal
 from lab.nodes import names
 from lab.nodes.digitalocean import api as digitalocean_api
 from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.digitalocean import resources
-from lab.nodes.digitalocean.provider import DropletOptions, DropletProvider
+from lab.nodes.digitalocean.provider import DropletOptions, DropletProvider, make_rental
 from tests.nodes.cloud import TOKEN, Cloud, serving
 from tests.nodes.digitalocean.clock import Clock
 from tests.nodes.digitalocean.machine import Machine
@@ -114,7 +114,7 @@ def test_a_kept_droplet_is_not_reported_as_deleted(tmp_path, cloud):
     provider = make(tmp_path)
     with open_node(provider, keep=True):
         pass
-    assert provider.last_rental == Rental(RentalState.KEPT)
+    assert provider.last_rental == make_rental(RentalState.KEPT)
 
 
 def test_the_token_is_masked(tmp_path, cloud, monkeypatch):
