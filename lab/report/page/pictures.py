@@ -208,7 +208,7 @@ def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
 
 def _build_dark_style() -> str:
     """Return the dark theme of an SVG file. Viewers without media queries show the light colours."""
-    css = importlib.resources.files("lab.report").joinpath("style.css").read_text(encoding="utf-8")
+    css = importlib.resources.files("lab.report.page").joinpath("style.css").read_text(encoding="utf-8")
     start = css.index("prefers-color-scheme: dark")
     end = css.index("* {")
     dark = dict(re.findall(r"--(\w+): (#[0-9a-f]+)", css[start:end]))
