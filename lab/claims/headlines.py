@@ -30,12 +30,18 @@ def fill_headline(headline: str, versions: str, effects: Iterable[str]) -> str:
     >>> fill_headline("It is {effect}", "1.34 to 1.36", ["Burstable", "BestEffort", "Burstable"])
     'It is Burstable or BestEffort'
     """
-    return headline.replace(VERSIONS, versions).replace(EFFECT, _join_values(effects))
+    return headline.replace(VERSIONS, versions).replace(EFFECT, join_values(effects))
 
 
-def _join_values(effects: Iterable[str]) -> str:
+def is_number(effect: str) -> bool:
+    """Return whether the text of an effect is a number or a percentage."""
+    return _NUMBER.fullmatch(effect) is not None
+
+
+def join_values(effects: Iterable[str]) -> str:
+    """Return the range of numbers, or else all distinct values."""
     values = list(dict.fromkeys(effects))
-    if len(values) == 1 or not all(map(_NUMBER.fullmatch, values)):
+    if len(values) == 1 or not all(map(is_number, values)):
         return " or ".join(values)
     values.sort(key=lambda value: float(value.removesuffix("%")))
     return f"{values[0]} to {values[-1]}"

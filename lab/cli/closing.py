@@ -7,9 +7,10 @@ from collections.abc import Sequence
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
 from lab.report.article import reproduction
+from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.ending.opening import format_opening
-from lab.report.ending.tables import TextTable, build_effects_tables, build_verdicts_table
+from lab.report.ending.tables import TextTable, build_verdicts_table
 from lab.report.versions import explain_gates
 from lab.terminal import console
 
@@ -22,9 +23,11 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
     if footnotes := news.list_footnotes(analysis):
         console.show("\n".join([*footnotes, ""]))
     show_tables([build_verdicts_table(analysis, with_held=with_held, with_values=with_values)])
-    if not with_values:
-        for text in explain_gates(analysis.group.cells):
-            console.show(f"{text}.")
+    if not with_held:
+        for text in filter(None, map(analysis.describe_missed_effect, analysis.claims)):
+            console.show(strip_markup(text))
+    for text in explain_gates(analysis.group.cells):
+        console.show(f"{text}.")
     for text in analysis.list_substituted_keys():
         console.show(f"Not as written: {text}.")
     for text in analysis.list_failed_stages():

@@ -121,6 +121,7 @@ class NodeSnapshot:
     parents_expected: Mapping[str, int]
     behaviour: Behaviour
     container_formula: str
+    has_reserved_memory: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,6 +172,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
         parents_expected=_compute_parent_weights(all_pods, facts.cpus * 1000 - _compute_reserved_milli(config)),
         behaviour=behaviour,
         container_formula=f"{node.formula.name} (runc {facts.runc})",
+        has_reserved_memory=any("memory" in config.get(key, ()) for key in ("kubeReserved", "systemReserved")),
     )
 
 

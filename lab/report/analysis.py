@@ -11,7 +11,7 @@ from datetime import date
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from lab.claims.headlines import VERSIONS, fill_headline, is_supported
+from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core import node_scripts
 from lab.core.formatting import count
@@ -20,7 +20,7 @@ from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report.article import claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
-from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
+from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_cells, name_exactly
 from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
@@ -253,6 +253,14 @@ class Analysis:
         texts = dict.fromkeys(change.before for change in changes if change.invalidates)
         return [f"an earlier release did not measure your pods as written: {text}" for text in texts]
 
+    def describe_edited_scripts(self) -> list[str]:
+        """Name the node scripts that were edited when these results were measured."""
+        names: set[str] = set()
+        for table in self.group.tables.values():
+            for identity in table.identities.values():
+                names.update(name for name in identity.inputs.inputs if name.startswith(node_scripts.PREFIX))
+        return [f"measured with edited node scripts: {', '.join(map(format_input, sorted(names)))}"] if names else []
+
     def list_substituted_keys(self) -> list[str]:
         """Describe the keys of cases.toml that a stage did not honour."""
         lines = [line for attempt in self.group.attempts for line in attempt.extra.get(SUBSTITUTED_KEYS, ())]
@@ -342,7 +350,7 @@ class Analysis:
         return {attempt.cell.name: attempt for attempt in attempts if attempt.stage == stage}
 
     def describe_missed_effect(self, claim: Claim) -> str:
-        """Give the value of a claim's effect where its prediction was missed, or return an empty string.
+        """Say in a sentence where a claim's prediction was missed, with its effect, or return an empty string.
 
         A miss can lie on either side of a prediction, so in general it does not tell whether the effect is there.
         """
@@ -352,9 +360,9 @@ class Analysis:
         row = self.evaluate_effect(claim, cells)
         if row is None:
             return ""
-        sizes = [f"{text} on {name_exactly(cell)}" for cell, (text, _) in zip(cells, row.texts, strict=True)]
-        lead = "The effect is there" if article.has_effect_if_missed(claim) else "Measured"
-        return f"{lead}: {'; '.join(sizes)} ({row.label})."
+        size = f"{join_values(text for text, _ in row.texts)} on {name_cells(cells, self.group.cells)}"
+        lead = "but the effect is there:" if article.has_effect_if_missed(claim) else "and measured"
+        return f"`{claim.id}` missed its prediction (`{claim.predict}`), {lead} {size}."
 
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
@@ -380,11 +388,13 @@ class Analysis:
     def list_remarks(self) -> list[Remark]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
+        with_effect = {claim.id for claim in self.claims if article.has_effect_if_missed(claim) and claim.effect}
         claims: dict[tuple[Verdict, str], list[str]] = {}
         versions: dict[tuple[Verdict, str], list[str]] = {}
         for claim, judgements in self.judgements().items():
             for cell, judgement in judgements.items():
-                if judgement.verdict is Verdict.HELD and not judgement.warning:
+                has_sentence = judgement.verdict is Verdict.MISSED and claim in with_effect
+                if (judgement.verdict is Verdict.HELD or has_sentence) and not judgement.warning:
                     continue
                 key = (judgement.verdict, _format_reason(judgement))
                 claims.setdefault(key, []).append(f"`{claim}`")

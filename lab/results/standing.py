@@ -51,6 +51,8 @@ class Standing:
 
     def explain(self) -> str:
         """Return the state in a few words."""
+        if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims:
+            return "a claim is new or has changed"
         texts = {
             State.MISSING: "not measured yet",
             State.CHANGED: f"changed: {name_inputs(self.changes)}",

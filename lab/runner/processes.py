@@ -116,9 +116,8 @@ def _report_rentals(exits: Collection[CellExit], started: int, lab: Lab) -> None
     if lab.provider.last_rental is None:
         return
     reported = [result.rental for result in exits if result.rental]
-    unreported = [replace(lab.provider.last_rental, state=RentalState.UNCONFIRMED, dollars=Decimal(0))] * (
-        started - len(reported)
-    )
+    unconfirmed = replace(lab.provider.last_rental, state=RentalState.UNCONFIRMED, dollars=Decimal(0))
+    unreported = [unconfirmed] * (started - len(reported))
     for rental in reported + unreported:
         lab.display.add_rental(rental)
 

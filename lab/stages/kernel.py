@@ -23,7 +23,7 @@ from lab.observe.node import (
     list_mismatches,
 )
 from lab.observe.turns import parse_turns
-from lab.rules.cgroups import WEIGHT
+from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import displacement, inside
 from lab.stages.common.context import REJECTED, StageContext
@@ -32,6 +32,7 @@ from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
+ALL_PODS = "kubepods.slice"
 FAILURES_FILE = "not-running.json"
 
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
@@ -165,7 +166,7 @@ def format_with_unit(value: Scalar, unit: str) -> str:
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
-    """List the formulas, and all values that differ from them."""
+    """List the values that differ from the formulas, and what reserved memory leaves for the pods."""
     unexpected = []
     for name, pod in node.pods.items():
         label = labels.get(name, name)
@@ -176,9 +177,17 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
         actual = node.parents[name].files[WEIGHT]
         if actual is not None and actual != expected:
             unexpected.append(f"{name} cpu_weight: {actual}, formula gives {expected}")
+    lines = [f"not explained: {text}" for text in unexpected]
+    if node.has_reserved_memory and ALL_PODS in node.parents:
+        limit = format_file(MEMORY_MAX, node.parents[ALL_PODS])
+        lines.append(f"With the reserved memory, the limit of all pods is {limit} (memory.max of {ALL_PODS})")
+    return lines
+
+
+def remarks(node: NodeSnapshot) -> list[str]:
+    """Name the formulas."""
     return [
-        f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers",
-        *(f"not explained: {text}" for text in unexpected),
+        f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers"
     ]
 
 
@@ -204,6 +213,7 @@ STAGE: Stage[NodeSnapshot] = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    remarks=remarks,
     is_final=qos_class.has_unscheduled_pod,
 )
 

@@ -235,7 +235,7 @@ def _explain_unknown(pod: QuotaAdmission) -> UnknownPart | None:
     for response in (pod.create, pod.dry_run):
         if response.is_other_rejection:
             cause = f"is unknown, because the pod was rejected before any quota judged it ({response.message})"
-            return UnknownPart(cause, "change the pod or what rejects it")
+            return UnknownPart(cause, "to judge that rejection, use the dry-run stage")
         if response.meaning is None:
             return UnknownPart(f"is unknown, because no quota answered ({response.message})", "remove that cause")
     return None

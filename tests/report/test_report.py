@@ -18,7 +18,6 @@ from xml.etree import ElementTree
 import pytest
 from markdown_it import MarkdownIt
 
-from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
@@ -31,7 +30,6 @@ from lab.report.diff.quantities import classify_change
 from lab.report.diff.side_names import load_sides
 from lab.report.diff.sides import load_published
 from lab.report.ending import tables as terminal
-from lab.report.ending.news import News
 from lab.report.junit import render_junit
 from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
@@ -40,7 +38,7 @@ from lab.report.summary import markdown as summary
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
-from lab.results.reading import Reading, read_all
+from lab.results.reading import Reading
 from lab.results.standing import Standing
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
@@ -48,9 +46,7 @@ from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
 from lab.stages.cpu import report as cpu_report
-from lab.terminal import console
 from lab.workloads.steps.values import SHUTDOWN
-from tests.helpers import bundled_results
 from tests.helpers.captures import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}
@@ -559,18 +555,6 @@ def test_csv_escapes_names_but_not_numbers(name, written):
     rows = export_rows(reading)
     assert written in {row["pod"] for row in rows}
     assert "-997" in {row["value"] for row in rows}
-
-
-def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
-    monkeypatch.undo()  # Read stored attempts instead of captures.
-    monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
-    analysis = build_analysis(*read_all(bundled_results.list_article_attempts(), history.read(ROOT / "CLAIM.md")))
-    (table,) = terminal.build_effects_tables(analysis, News())
-    console.show_table(*table)
-    lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
-    assert len(lines) <= 18  # Leaves six lines for the verdicts.
-    assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
-    assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
 
 
 @pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])

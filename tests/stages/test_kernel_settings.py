@@ -1,5 +1,7 @@
 """The kernel stage explains values from the kubelet's settings, and still marks those that are wrong."""
 
+import json
+
 import pytest
 
 from lab.results.store import Store
@@ -7,6 +9,7 @@ from lab.rules.cgroups import compute_cpu_max
 from lab.stages import kernel
 from tests.helpers.captures import ROOT, edit_json, edit_text
 from tests.helpers.raw import ABSENT, edit_pod, read_raw
+from tests.runner.test_surroundings import read_capture
 
 RESULTS = sorted({path.parents[2] for path in ROOT.glob("experiments/*/results/_reference/*/kernel")})
 
@@ -91,3 +94,14 @@ def test_a_pod_that_the_kubelet_does_not_run_adds_no_weight(fields):
     edit_pod(raw, "pods.json", "no-limit", fields)
 
     assert list_unexplained(raw) == ["kubepods-burstable.slice cpu_weight"]
+
+
+def test_reserved_memory_shows_the_limit_of_all_pods():
+    raw = read_capture("kernel")
+    assert kernel.notes(kernel.STAGE.parse(raw), {}) == []
+    config = json.loads(raw["configz.json"])
+    config["kubeletconfig"]["systemReserved"] = {"memory": "1Gi"}
+
+    (note,) = kernel.notes(kernel.STAGE.parse(raw | {"configz.json": json.dumps(config)}), {})
+
+    assert note.endswith(" MiB (memory.max of kubepods.slice)")

@@ -182,13 +182,15 @@ class RunReport:
         paths = {reading.path for reading in readings}
         attempts = [attempt for attempt in analysis.group.attempts if attempt.path in paths]
         is_brief = self._is_brief()
-        # The values and notes of a quick run appear in no summary.
-        with_values = is_verbose() or (self.plan.options.quick and not is_brief)
-        if with_values:
-            for stage in dict.fromkeys(attempt.stage for attempt in attempts):
-                _show_stage(analysis, stage)
-        closing.show_answer(analysis, news, with_held=not is_brief, with_values=with_values)
-        _explain_unknown(analysis, attempts, with_notes=not with_values)
+        # The values of a quick run appear in no summary.
+        has_effects = bool(analysis.effects(analysis.group.cells)) and not self.plan.options.quick
+        with_tables = is_verbose() or not (is_brief or has_effects)
+        if with_tables:
+            for stage in analysis.measured_stages:
+                if any(attempt.stage == stage for attempt in attempts):
+                    _show_stage(analysis, stage)
+        closing.show_answer(analysis, news, with_held=not is_brief, with_values=not is_brief)
+        _explain_unknown(analysis, attempts, with_notes=not with_tables)
         typer.echo(format_upgrades(attempts, self.lab.experiment), nl=False)
 
     def _describe_summary(
@@ -290,17 +292,22 @@ def _list_exclusion_reasons(readings: Sequence[Reading]) -> list[str]:
 
 
 def _show_stage(analysis: Analysis, stage: str) -> None:
-    tables, footnotes = build_stage_tables(analysis, stage)
-    console.show(f"\n{analysis.stages[stage].title}", "bold")
-    closing.show_tables(tables)
+    tables, footnotes = build_stage_tables(analysis, stage, with_details=is_verbose())
+    notes = _list_notes(analysis, stage)
+    if tables or notes:
+        console.show(f"\n{analysis.stages[stage].title}", "bold")
+    for position, (header, rows) in enumerate(tables):
+        if position:
+            console.show("")
+        console.show_table(header, rows)
     for text in footnotes:
         console.show(f"{text}.")
-    _show_list(_list_notes(analysis, stage))
+    _show_list(notes)
 
 
 def _list_notes(analysis: Analysis, stage: str) -> list[str]:
-    """List the notes of a stage, without its problem, which follows the table."""
-    return list_notes(analysis, analysis.group.tables[stage], with_problems=False)
+    """List the notes of a stage. The plan has named its substitutions, and a verdict gives its problem."""
+    return list_notes(analysis, analysis.group.tables[stage], with_problems=False, with_remarks=is_verbose())
 
 
 def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], *, with_notes: bool) -> None:

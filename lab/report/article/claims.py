@@ -15,6 +15,10 @@ from lab.core.texts import read_text
 
 TITLE = "An Empty resources: {} Makes Kubernetes 1.34 to 1.36 Pods BestEffort"
 SUBJECT_YAML = "spec:\n  resources: {}"
+CAUSE = (
+    "The cause: `ComputePodQOS` takes the class from `spec.resources` whenever that field is not nil. An empty `{}` is "
+    "not nil, so the containers' requests and limits are never read."
+)
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
@@ -66,6 +70,11 @@ def get_subject(claims: Sequence[Claim]) -> str:
     """Return the YAML that the claims are about, or an empty string if they are not those of the article."""
     is_article = any(_is_bundled(claim, EMPTY_BLOCK_CLAIM) for claim in claims)
     return SUBJECT_YAML if is_article else ""
+
+
+def title_effects(claims: Sequence[Claim]) -> str:
+    """Return the header above the labels of the effects."""
+    return "A pod with `resources: {}`" if get_subject(claims) else "What happens"
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

@@ -19,7 +19,7 @@ RULE = (
     f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
     f"or by {SHARE_NOISE * 100:.0f} percentage points; all else in this table must be equal."
 )
-STAGE_TABLES = "In the tables of the stages, a value without a remark equals the article's, or the article lacks it."
+STAGE_TABLES = "In the tables of the stages, a remark marks a value that disagrees with `published.toml`."
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {
     "vcpus": "number of CPUs",
@@ -29,6 +29,12 @@ INPUT_NAMES = {
 INPUT_VALUES = {("control_plane", "controller"): "outside the node"}
 NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "contention")
 """Prefixes of the inputs that only an edited experiment has."""
+
+
+def describe_cause(analysis: Analysis) -> str:
+    """Return the cause of the article's bug, if these results show it."""
+    is_seen = any(row.has_bad_value for row in analysis.effects(list(filter(article.has_bug, analysis.group.cells))))
+    return article.CAUSE if article.get_subject(analysis.claims) and is_seen else ""
 
 
 def describe_agreement(analysis: Analysis) -> str:

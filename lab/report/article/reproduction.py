@@ -38,7 +38,7 @@ def describe_for_report(analysis: Analysis) -> str:
     if not sentences:
         return ""
     answer, *others = sentences
-    return " ".join([f"**{answer}**", *others, *_list_misses(analysis), f"The article is *{article.TITLE}*."])
+    return " ".join([f"**{answer}**", *others, f"The article is *{article.TITLE}*."])
 
 
 def list_sentences(analysis: Analysis) -> list[str]:
@@ -154,11 +154,3 @@ def _name(cells_by_stage: CellsByStage) -> str:
 
 def _name_versions(cells: Sequence[Cell]) -> str:
     return join_with_and([name_in_sentence(cell) for cell in cells])
-
-
-def _list_misses(analysis: Analysis) -> list[str]:
-    missed = _select(_list_results(analysis), Verdict.MISSED)
-    if not missed:
-        return []
-    in_words = {f"the {stage} stage": cells for stage, cells in missed.items()}
-    return [f"A prediction was missed, but not falsified, in {_name(in_words)}."]

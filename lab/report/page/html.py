@@ -81,8 +81,8 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
     body = template.render(
         analyses=analyses,
         left_out=summary.list_excluded(result_grid),
-        advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
-        notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
+        prominent={title: _render_notes(text) for title, text in summary.extract_prominent(notes).items()},
+        notes=_render_notes(summary.remove_prominent(notes)),
         article=article,
         article_remarks=article_remarks,
         findings=findings,
@@ -102,6 +102,11 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
     if not analyses:
         return _render_document("No results yet", body)
     return _render_document(analyses[0].heading or analyses[0].title(), body)
+
+
+def _render_notes(text: str) -> Markup:
+    """The page is shared alone, so a link that leaves the results folder becomes its path."""
+    return Markup(MARKDOWN.render(re.sub(r"(?<!!)\[([^]]+)\]\(\.\./([^)]+)\)", r"\1 (`\2`)", text)))
 
 
 def _render_picture(analysis: Analysis, comparison: StageTable, width: int) -> Markup:

@@ -27,6 +27,7 @@ from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
+from lab.rules.qos import FIX_GATE
 from lab.stages.common import admission
 from lab.stages.common.tables import Entry
 
@@ -41,8 +42,11 @@ HOW_TO_READ = (
     "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: a value "
     f"is missing, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
-ADVICE = re.compile(r"^## What to do\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL)
-"""The section of the user's ``results/notes.md`` that reports show near the top."""
+PROMINENT = re.compile(
+    r"^## (?P<title>What to do|What this cannot conclude)\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL
+)
+"""The sections of the user's ``results/notes.md`` that reports show near the top."""
+COLUMNS = "In the tables that follow, a column that names no version applies to every version."
 ARTICLE_ROW = "↳ *in the article*"
 MAX_EFFECT_COLUMNS = 4
 MAX_OPEN_CLAIMS = 10
@@ -68,13 +72,14 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
         f"# {escape(title)}",
         _render_subject(first),
         _render_answer(first, is_in_title=not first.heading),
+        article_remarks.describe_cause(first),
         origin,
         *_render_overview(first),
     ]
     for other in superseded:
         paragraphs += _render_other(other, "##")
-    if advice := extract_advice(notes):
-        paragraphs += ["## What to do", advice]
+    for heading, text in extract_prominent(notes).items():
+        paragraphs += [f"## {heading}", text]
     paragraphs += _render_evidence(first, "##", with_charts=True)
     if elsewhere:
         paragraphs += [f"## {OTHER_RESULTS}", introduce_other_results(first, elsewhere)]
@@ -82,7 +87,7 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
         paragraphs += _render_other(other, "###")
     if hidden := list_excluded(result_grid):
         paragraphs.append(_collapse("Excluded attempts", [bullets(hidden)]))
-    if rest := remove_advice(notes):
+    if rest := remove_prominent(notes):
         paragraphs.append(_collapse("Notes", [rest]))
     return escape_controls(_join_paragraphs(paragraphs)) + "\n"
 
@@ -158,13 +163,16 @@ def split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:
     The reference's columns follow the user's.
     """
     if len(analysis.group.cells) > MAX_EFFECT_COLUMNS and analysis.plain_cells:
-        return analysis.plain_cells + analysis.reference_cells, analysis.gated_cells
+        # Switching the fix off proves the cause.
+        further = [cell for cell in analysis.gated_cells if [gate.name for gate in cell.gates] != [FIX_GATE]]
+        return [cell for cell in analysis.ordered_cells if cell not in further] + analysis.reference_cells, further
     return analysis.ordered_cells + analysis.reference_cells, []
 
 
 def describe_further_effects(analysis: Analysis) -> str:
     """Return the title of the effects of the cells with feature gate overrides."""
-    return f"The same table for {name_cells(analysis.gated_cells, analysis.group.cells)}"
+    _, further = split_effect_cells(analysis)
+    return f"The same table for {name_cells(further, analysis.group.cells)}"
 
 
 def _render_claims(analysis: Analysis) -> list[str]:
@@ -191,7 +199,8 @@ def list_failures(analysis: Analysis) -> list[str]:
             lines.append(_add_label(remark.verdict, remark.text))
     for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
-    for text in (*analysis.warnings, *analysis.describe_edits(), *map(protect, analysis.list_substituted_keys())):
+    edits = analysis.describe_edits() + analysis.describe_edited_scripts()
+    for text in (*analysis.warnings, *edits, *map(protect, analysis.list_substituted_keys())):
         lines.append(f"⚠️ {text}.")
     return lines
 
@@ -234,8 +243,7 @@ def list_misses(analysis: Analysis) -> list[str]:
     for claim in analysis.claims:
         if effect := analysis.describe_missed_effect(claim):
             same_miss = article_remarks.describe_same_miss(analysis, claim)
-            sentences = [f"`{claim.id}` missed its prediction.", effect, same_miss]
-            lines.append(" ".join(sentences).rstrip())
+            lines.append(f"{effect} {same_miss}".rstrip())
     for remark in analysis.list_remarks():
         if remark.verdict is Verdict.MISSED:
             lines.append(_add_label(remark.verdict, remark.text))
@@ -243,10 +251,11 @@ def list_misses(analysis: Analysis) -> list[str]:
 
 
 def _render_evidence(analysis: Analysis, level: str, *, with_charts: bool) -> list[str]:
-    paragraphs = []
     pods, later_pods = split_pod_grids(analysis)
-    if pods:
-        paragraphs += [f"{level} Pods", *_render_grids(pods)]
+    paragraphs = [f"{level} Pods"] if pods else []
+    if len(analysis.group.cells) > 1:
+        paragraphs.append(COLUMNS)
+    paragraphs += _render_grids(pods)
     headlines = analysis.collect_other_headlines()
     diagnostics = []
     for name in analysis.measured_stages:
@@ -343,7 +352,7 @@ def _build_effects_grid(analysis: Analysis, cells: Sequence[Cell]) -> Grid:
         rows.append((label, [Entry((), SIGNS[outcome.good] + outcome.text) for outcome in finding.outcomes]))
         if finding.topic:
             rows.append((ARTICLE_ROW, [_build_article_entry(outcome) for outcome in finding.outcomes]))
-    return _build_overview_grid(cells, "What happens", rows, analysis.name_column)
+    return _build_overview_grid(cells, article.title_effects(analysis.claims), rows, analysis.name_column)
 
 
 def _build_article_entry(outcome: FindingOutcome) -> Entry:
@@ -386,15 +395,19 @@ def _make_keys(names: Iterable[str]) -> list[tuple[str, ...]]:
     return keys
 
 
-def list_notes(analysis: Analysis, comparison: StageTable, *, with_problems: bool = True) -> list[str]:
+def list_notes(
+    analysis: Analysis, comparison: StageTable, *, with_problems: bool = True, with_remarks: bool = True
+) -> list[str]:
     """List a stage's notes and problems, followed by their versions unless they apply to all."""
     stage = analysis.stages[comparison.stage]
     by_note: dict[str, list[Cell]] = {}
     for attempt in comparison.attempts:
         notes: list[str] = []
         if attempt.observation is not None:
+            if with_remarks:
+                notes.extend(stage.remarks(attempt.observation))
             notes.extend(stage.notes(attempt.observation, analysis.labels))
-        notes.extend(admission.list_notes(attempt.raw(), analysis.labels))
+        notes.extend(admission.list_notes(attempt.raw(), analysis.labels, with_substitutions=with_remarks))
         if attempt.problem and with_problems:
             notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):
@@ -474,12 +487,11 @@ def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:
     return changes
 
 
-def extract_advice(notes: str) -> str:
-    """Return the body of the "What to do" section, or an empty string."""
-    match = ADVICE.search(notes)
-    return match["text"].strip() if match else ""
+def extract_prominent(notes: str) -> dict[str, str]:
+    """Return the text of each prominent section by its title."""
+    return {match["title"]: match["text"].strip() for match in PROMINENT.finditer(notes) if match["text"].strip()}
 
 
-def remove_advice(notes: str) -> str:
-    """Return the notes without the "What to do" section."""
-    return ADVICE.sub("", notes).strip()
+def remove_prominent(notes: str) -> str:
+    """Return the notes without those sections."""
+    return PROMINENT.sub("", notes).strip()

@@ -99,8 +99,6 @@ def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
         grid = replace(grid, default_versions=name_cells(list(tables), known))
     if first.has_versions_in_rows:
         return _put_versions_in_rows(grid, entries, known)
-    if len(known) > 1 and not grid.default_versions:
-        grid = replace(grid, default_versions=EVERY_VERSION)
     # A cell with changed feature gates is a control, which gets a column of its own if there are few.
     with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
     if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):

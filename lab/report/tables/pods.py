@@ -89,6 +89,7 @@ def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence
             block = _format_block(pod.spec.get("resources")) if position == 0 else ""
             resources = container.spec.get("resources") or {}
             entries += [
+                Entry(row, name, "Name", is_default=label == name),
                 Entry(row, block, "Pod-level `resources`", is_default=block in (NONE, "")),
                 Entry(row, _format_quantities(resources.get("requests")), "Container requests"),
                 Entry(row, _format_quantities(resources.get("limits")), "Container limits"),

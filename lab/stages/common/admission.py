@@ -360,12 +360,14 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
     return pods
 
 
-def list_notes(raw: Raw, labels: Mapping[str, str]) -> list[str]:
+def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool = True) -> list[str]:
     """List the API server's warnings and the substitutions of an attempt."""
     admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
     notes = []
     for name, pod in admissions.items():
         notes += [f"{name}: {text}" for text in pod.remarks]
+    if not with_substitutions:
+        return notes
     substitutions = {name: pod.substitutions for name, pod in admissions.items()}
     for title, lines in _group_by_title(substitutions).items():
         notes += [f"{title} {line}" for line in lines]

@@ -531,7 +531,11 @@ def poll(
 
 def describe_failures(failures: Mapping[str, str]) -> str:
     """Join the reasons why pods are not running."""
-    return "; ".join(f"pod {name}: {reason}" for name, reason in failures.items())
+    texts = []
+    for reason, names in group_pairs((reason, name) for name, reason in failures.items()).items():
+        noun = "pod" if len(names) == 1 else "pods"
+        texts.append(f"{noun} {', '.join(names)}: {reason}")
+    return "; ".join(texts)
 
 
 def _read_running(name: str, pod: JSON) -> RunningPod:

@@ -91,6 +91,8 @@ class Stage(Generic[ObservationT]):
     tables: Callable[[ObservationT, Labels], list[Table]]
     notes: Callable[[ObservationT, Labels], list[str]]
     seconds: Callable[[Experiment, Options], float]
+    remarks: Callable[[ObservationT], list[str]] = lambda observation: []
+    """Notes that the end of a run leaves out: a verdict gives them if its claim depends on them."""
     use: PodUse = field(default_factory=PodUse)
     settings: Callable[[Experiment], dict[str, Any]] | None = None
     params: Callable[[Options], dict[str, Any]] = lambda options: {}

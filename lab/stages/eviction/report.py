@@ -181,8 +181,16 @@ def notes(evictions: Evictions, labels: Labels) -> list[str]:
         if _is_spared(evictions, short):
             lines.append(f"{labels.get(name, name)}: the kubelet refused to evict this pod, because it is critical")
     for entry in evictions.repetitions:
-        prefix = f"repetition {entry.repetition}"
-        if entry.undecided:
-            lines.append(f"{prefix}: the ranking model cannot be determined: {entry.undecided}")
-        lines += [f"{prefix}: {problem}" for problem in entry.problems]
+        # The error of the stage explains a repetition that never began.
+        if entry.pods:
+            lines += [f"repetition {entry.repetition}: {problem}" for problem in entry.problems]
     return lines
+
+
+def remarks(evictions: Evictions) -> list[str]:
+    """Say why the pods of a repetition cannot tell the ranking models apart."""
+    undecided = [entry for entry in evictions.repetitions if entry.undecided]
+    return [
+        f"repetition {entry.repetition}: the ranking model cannot be determined: {entry.undecided}"
+        for entry in undecided
+    ]

@@ -36,7 +36,7 @@ from lab.stages.eviction import headroom, hog, working_sets
 from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import Evictions, explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
-from lab.stages.eviction.report import notes, tables
+from lab.stages.eviction.report import notes, remarks, tables
 from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mib, select_threshold
 from lab.stages.eviction.values import RECORD
 
@@ -324,6 +324,7 @@ STAGE = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    remarks=remarks,
     explain_missing=explain_missing,
     is_final=lambda evictions: evictions.is_valid and not any(entry.problems for entry in evictions.repetitions),
 )
