@@ -99,7 +99,7 @@ def test_the_readmes_table_is_what_the_lab_prints_for_the_reference(tmp_path, mo
     assert main(["summary", str(ROOT), "--results", str(tmp_path)]) == 0
 
     printed = "".join(f"{line.rstrip()}\n" for line in capfd.readouterr().out.splitlines())
-    assert "What happens" in shown
+    assert "A pod with resources: {}" in shown
     assert shown in printed
 
 

@@ -128,6 +128,17 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     assert " ".join(capfd.readouterr().err.split()).count("it has none of the files of an attempt") == len(removed)
 
 
+def test_the_short_way_keeps_a_run_that_was_not_committed(clone, capfd):
+    store_full_run(clone)
+    before = select_own(read_with_its_own_release(clone))
+    page = (ROOT / "docs/how-to/upgrade.md").read_text()
+
+    run_shell(re.search(r"`(git restore .*?)`", page)[1], clone)
+
+    assert before
+    assert select_own(read_verdicts(clone, capfd)) == before
+
+
 def read_files(folder):
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
