@@ -15,7 +15,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import lab.experiment
+import lab.experiment.model
 from lab.cli.main import main
 from lab.core.model import NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, FakeBackend
@@ -32,8 +32,8 @@ def use_engine(monkeypatch, engine):
 
 def upgrade_lab(monkeypatch):
     """Act as a release that renders pods differently."""
-    render = lab.experiment.render_pod
-    monkeypatch.setattr(lab.experiment, "render_pod", lambda pod: f"# next release\n{render(pod)}")
+    render = lab.experiment.model.render_pod
+    monkeypatch.setattr(lab.experiment.model, "render_pod", lambda pod: f"# next release\n{render(pod)}")
 
 
 def edit(file, old, new):

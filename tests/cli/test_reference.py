@@ -95,7 +95,7 @@ def test_the_reference_fills_marked_columns_after_the_users(clone, capfd):
     lab(capfd, "summary", "--html", "page.html")
 
     header = next(
-        line for line in (clone / "results/summary.md").read_text().splitlines() if line.startswith("| What happens")
+        line for line in (clone / "results/summary.md").read_text().splitlines() if line.startswith("| A pod with")
     )
     columns = [name.strip() for name in header.split("|")[2:-1]]
     others = ("v1.34.12", "v1.35.12", "v1.36.5", "v1.38.0-rc.0")
@@ -247,7 +247,7 @@ def test_a_refused_add_changes_nothing(clone, capfd, version):
     output = lab(capfd, "summary", "--add", "harmless", "--add", "other", code=EXIT_RESULTS)
 
     assert "changed nothing" in output
-    assert "manifest/emp-burstable" in output or "manifests/cases.toml" in output
+    assert {"v1.37.1": "manifest/emp-burstable", "v1.36.5": "manifests/cases.toml"}[version] in output
     assert sorted(clone.rglob("*")) == before
 
 

@@ -201,14 +201,14 @@ def test_a_run_that_shares_its_tables_with_earlier_ones_says_what_it_measured(re
     earlier = [attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota")]
     assert "newest run" not in render_all(report, *earlier)
 
-    top = render_all(report, *earlier, attempt(AFTER, "class", **LATER)).partition("What happens")[0]
+    top = render_all(report, *earlier, attempt(AFTER, "class", **LATER)).partition("QoS class (should be")[0]
     assert re.search(r"The newest run \(18 December 2026, 09:30 UTC\) measured \S*class\S* on 1\.37\.", top)
 
 
 @pytest.mark.parametrize("report", [summary, page])
 def test_earlier_results_do_not_pass_for_a_newest_run_that_does_not_count(report):
     invalid = attempt(AFTER, "class", is_counted=False, exclusion_reasons=("CLAIM.md is not committed",), **LATER)
-    top = render_all(report, attempt(AFTER, "class"), invalid).partition("What happens")[0]
+    top = render_all(report, attempt(AFTER, "class"), invalid).partition("QoS class (should be")[0]
     assert "does not count" in top
     assert "CLAIM.md is not committed. All results here are from earlier runs" in top
 

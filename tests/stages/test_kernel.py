@@ -123,7 +123,7 @@ def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     assert [cells[name, "ctl-burstable"] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
     assert [cells[name, "be"] for name in settings] == ["1", "1", "max", "unknown", "1000"]
     assert cells["kubepods-burstable.slice", "cpu.weight"] == "12"
-    _, note = kernel.notes(observation, {})
+    (note,) = kernel.notes(observation, {})
     assert "ctl-burstable pod cpu_weight" in note
     assert re.findall(r"\d+", note) == ["17", "4"], "the observed and the computed weight"
 

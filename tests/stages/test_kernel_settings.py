@@ -99,8 +99,7 @@ def test_a_pod_that_the_kubelet_does_not_run_adds_no_weight(fields):
 def test_reserved_memory_shows_the_limit_of_all_pods():
     raw = read_capture("kernel")
     assert kernel.notes(kernel.STAGE.parse(raw), {}) == []
-    config = json.loads(raw["configz.json"])
-    config["kubeletconfig"]["systemReserved"] = {"memory": "1Gi"}
+    config = {"kubeletconfig": {"systemReserved": {"memory": "1Gi"}}}
 
     (note,) = kernel.notes(kernel.STAGE.parse(raw | {"configz.json": json.dumps(config)}), {})
 

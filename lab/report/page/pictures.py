@@ -20,6 +20,7 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.core.texts import printable
 from lab.report.analysis import Analysis
+from lab.report.article.claims import title_effects
 from lab.report.tables.grids import Column, Grid
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import explain_gates, name_exactly
@@ -108,7 +109,7 @@ def _build_effects_grid(analysis: Analysis) -> Grid:
             entry = Entry((row.label,), text, tone=tones[good])
             entries[entry.row] = entry
         columns.append(Column("", cell.version, entries))
-    return Grid(index=("What happens",), keys=[(row.label,) for row in rows], columns=columns)
+    return Grid(index=(title_effects(analysis.claims),), keys=[(row.label,) for row in rows], columns=columns)
 
 
 def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:

@@ -18,6 +18,7 @@ PADDING_PX = 27
 NAME_CHARS = 14
 VALUE_CHARS = 10
 """Row names and values of up to these lengths get room for one line. Longer ones may wrap between words."""
+EVERY_VERSION = "every version"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +70,9 @@ class Grid:
     def list_captions(self) -> list[str]:
         """Return the sentences that introduce the grid: its caption, and the versions that no header names."""
         sentences = [self.caption] if self.caption else []
+        if self.default_versions == EVERY_VERSION:
+            # A report says that once.
+            return sentences
         unnamed = [column for column in self.columns if not column.versions]
         if self.default_versions and len(unnamed) == len(self.columns):
             sentences.append(f"The following values apply to {self.default_versions}")

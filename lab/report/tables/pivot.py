@@ -15,7 +15,7 @@ from lab.report.article import claims as article
 from lab.report.article import values as article_values
 from lab.report.diff.published import Points
 from lab.report.tables import evidence
-from lab.report.tables.grids import Column, Grid, fits_page
+from lab.report.tables.grids import EVERY_VERSION, Column, Grid, fits_page
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
 from lab.stages.common.tables import UNKNOWN, Entry, Section, Table
@@ -23,7 +23,6 @@ from lab.stages.common.tables import UNKNOWN, Entry, Section, Table
 Key = TypeVar("Key")
 Row = tuple[str, ...]
 ALL_VERSIONS = "all"
-EVERY_VERSION = "every version"
 SHARED_CORES = "A difference in time need not come from the version, because nodes can share cores"
 FEW_COLUMNS = 4
 
@@ -99,6 +98,8 @@ def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
         grid = replace(grid, default_versions=name_cells(list(tables), known))
     if first.has_versions_in_rows:
         return _put_versions_in_rows(grid, entries, known)
+    if len(known) > 1 and not grid.default_versions:
+        grid = replace(grid, default_versions=EVERY_VERSION)
     # A cell with changed feature gates is a control, which gets a column of its own if there are few.
     with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
     if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):

@@ -190,7 +190,7 @@ def test_the_article_shows_claims_that_held_only_with_verbose(node, capfd, tmp_p
     node.texts_by_version["v1.37.1"] = UNFIXED_TEXTS
     assert main([*argv, str(ROOT), "--quick", "--results", str(tmp_path / "results")]) == EXIT_FALSIFIED
     out = capfd.readouterr().out
-    assert "What happens" in out
+    assert "QoS class (should be" in out
     assert "FALSIFIED" in out
     assert ("HELD" in out) == ("no requests" in out) == ("-v" in argv)
 

@@ -42,7 +42,7 @@ def check_ending(clone, name, *arguments):
 
 
 def test_the_full_run_with_a_missed_prediction_fits_one_screen(clone):
-    assert check_ending(clone, "full-run", "run", "--versions", "v1.36.5,v1.37.1") <= 24
+    assert check_ending(clone, "full-run", "run", "--versions", "v1.34.12,v1.37.1") <= 24
 
 
 def test_the_summary_of_a_fresh_clone_fits_one_screen(clone):

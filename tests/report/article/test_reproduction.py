@@ -82,7 +82,7 @@ def test_five_findings_on_different_versions_are_not_credited_to_one(reference):
 
 def test_the_summary_explains_a_gate_of_the_answer_before_the_table(reference):
     text = summary.render(*analyse(measure(reference, FIX_OFF, FIXED)))
-    parts = ["reproduced on v1.37.1 (fix off).", '"fix off" means', "What happens"]
+    parts = ["reproduced on v1.37.1 (fix off).", '"fix off" means', "Its place in the eviction order"]
     assert sorted(parts, key=text.index) == parts
 
 
@@ -91,9 +91,9 @@ def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report
     text = html.unescape(report.render(*analyse(measure(reference, "v1.36.5", FIXED))))
     parts = [
         "All five findings of the article were reproduced on v1.36.5.",
-        "A prediction was missed, but not falsified, in the cpu stage on v1.36.5.",
         article.TITLE,
-        "What happens",
+        "Its place in the eviction order",
+        "but the effect is there: 10.8% on 1.36",
     ]
     assert sorted(parts, key=text.index) == parts
 

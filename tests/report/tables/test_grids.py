@@ -75,15 +75,15 @@ def test_a_wide_table_shows_first_what_differs_between_versions(readings):
     for part in differing:
         assert [column.versions for column in part.columns] == ["every version", AFFECTED, "1.37"]
     assert [column.versions for column in common.columns] == ["", ""]
-    assert common.list_captions() == ["The following values apply to every version"]
+    assert common.list_captions() == []
 
 
 def test_the_pods_are_listed_once_with_their_stored_requests_and_limits(readings):
     grids = build_pod_grids(find(readings))
     rows = {name: texts for name, *texts in grids["class"].to_text()[1]}
 
-    assert rows["Burstable, with resources: {}"] == ["{}", "100m CPU, 256Mi", "500m CPU, 512Mi"]
-    assert rows["no requests"] == ["none", "none", "none"]
+    assert rows["Burstable, with resources: {}"] == ["emp-burstable", "{}", "100m CPU, 256Mi", "500m CPU, 512Mi"]
+    assert rows["no requests"] == ["be", "none", "none", "none"]
     assert list(grids) == ["class", "cpu", "eviction", "eviction-priority"]
     assert ("probe",) not in grids["eviction"].keys
 
@@ -153,14 +153,15 @@ def test_a_stage_that_some_versions_lack_names_its_versions(readings):
     assert build_grids(analysis, "kernel")["main"][0].list_captions() == ["The following values apply to 1.36"]
 
 
-def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):
+def test_the_summary_names_each_pod_once_and_collapses_what_supports_the_result(readings):
     text = summary.render([find(readings)], build_grid(readings, EXPERIMENT))
     visible = re.sub(r"<details>.*?</details>", "", text, flags=re.DOTALL)
 
     without_logs = re.sub(r"```text\n.*\n```", "", text)
-    assert not [name for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be") if name in without_logs]
+    assert all(without_logs.count(name) == 1 for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be"))
+    assert text.count("names no version") == 1
     assert "(cpu.svg)" in visible
-    assert "<summary>The same table for 1.37, fix off</summary>" in text
+    assert "| v1.37.1, fix off" in visible
     assert visible.count("exceeded quota") == 1
     for detail in ("kubelet_source", "Predicted by", "kubepods-burstable.slice", "cpu.weight alone", "CPU steal time"):
         assert detail in text

@@ -64,7 +64,7 @@ def test_an_attempt_whose_load_was_replaced_says_so_and_shares_no_table(clone, c
     output = lab(capfd, "summary")
     assert "replaced the written loads" in output
     assert "changed since" not in output
-    assert f"--versions {old.cell.version} --stages cpu --missing" in output
+    assert ",cpu," in output.partition(f"lab run --versions {old.cell.version} ")[2]
 
     stamp = replace(new.stamp, inputs=new.stamp.inputs | STAGE.hash_inputs(experiment))
     store.adopt(replace(new, stamp=stamp, extra=extra | {"revision": CURRENT}, is_reference=False), "new")

@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from lab.stages import by_name
 from lab.stages.eviction import stage as eviction
 from tests.helpers.captures import (
     Mutant,
@@ -55,7 +56,8 @@ def test_a_repetition_without_output_is_unknown():
     observation = observation_of(STAGE, VERSION, raw)
 
     assert {text for key, text in read_tables(eviction, observation).items() if key != ("Repetitions",)} == {"unknown"}
-    assert "repetition 1: not collected: kernel.log" in eviction.notes(observation, {})
+    assert eviction.notes(observation, {}) == []
+    assert "not collected" in by_name[STAGE].explain_missing(observation)
     assert set(verdicts(STAGE, VERSION, raw).values()) == {"UNKNOWN"}
 
 
