@@ -20,7 +20,7 @@ from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report.article import claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
-from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_cells, name_exactly
+from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly, name_in_sentence
 from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
@@ -360,9 +360,11 @@ class Analysis:
         row = self.evaluate_effect(claim, cells)
         if row is None:
             return ""
-        size = f"{join_values(text for text, _ in row.texts)} on {name_cells(cells, self.group.cells)}"
-        lead = "but the effect is there:" if article.has_effect_if_missed(claim) else "and measured"
-        return f"`{claim.id}` missed its prediction (`{claim.predict}`), {lead} {size}."
+        versions = ", ".join(map(name_in_sentence, cells))
+        size = f"{join_values(text for text, _ in row.texts)} on {versions}"
+        if article.has_effect_if_missed(claim):
+            return f"`{claim.id}` missed its prediction (`{claim.predict}`), but the effect is there: {size}."
+        return f"`{claim.id}` missed its prediction. {row.label}: {size}."
 
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""

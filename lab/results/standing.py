@@ -51,7 +51,7 @@ class Standing:
 
     def explain(self) -> str:
         """Return the state in a few words."""
-        if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims:
+        if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims and not self.attempt.problem:
             return "a claim is new or has changed"
         texts = {
             State.MISSING: "not measured yet",

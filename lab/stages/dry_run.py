@@ -22,6 +22,8 @@ from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Reco
 from lab.stages.common.pod_use import PodUse
 from lab.stages.common.tables import Entry, Labels, Table
 
+FEW_PODS = 20
+"""Among more pods, the refused ones are details."""
 FILE = "dry-runs.jsonl"
 PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
 """A field that a version does not know is then dropped with a warning, like one whose feature gate is off."""
@@ -114,7 +116,7 @@ def tables(dry_runs: Mapping[str, DryRun], labels: Labels) -> list[Table]:
     answers = []
     for name, pod in dry_runs.items():
         answers.append(Entry((name,), "admitted" if pod.is_accepted else "refused", is_default=pod.is_accepted))
-    return [Table(("Pods",), counts), Table(("Pod",), answers, "details")]
+    return [Table(("Pods",), counts), Table(("Pod",), answers, "main" if len(dry_runs) <= FEW_PODS else "details")]
 
 
 STAGE = Stage(

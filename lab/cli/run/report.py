@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -183,14 +183,14 @@ class RunReport:
         attempts = [attempt for attempt in analysis.group.attempts if attempt.path in paths]
         is_brief = self._is_brief()
         # The values of a quick run appear in no summary.
-        has_effects = bool(analysis.effects(analysis.group.cells)) and not self.plan.options.quick
-        with_tables = is_verbose() or not (is_brief or has_effects)
-        if with_tables:
-            for stage in analysis.measured_stages:
-                if any(attempt.stage == stage for attempt in attempts):
-                    _show_stage(analysis, stage)
+        effects = [] if self.plan.options.quick else analysis.effects(analysis.group.cells)
+        summarized = analysis.measured_stages if is_brief else [effect.stage for effect in effects]
+        detailed = {attempt.stage for attempt in attempts if is_verbose() or attempt.stage not in summarized}
+        for stage in analysis.measured_stages:
+            if stage in detailed:
+                _show_stage(analysis, stage)
         closing.show_answer(analysis, news, with_held=not is_brief, with_values=not is_brief)
-        _explain_unknown(analysis, attempts, with_notes=not with_tables)
+        _explain_unknown(analysis, attempts, detailed)
         typer.echo(format_upgrades(attempts, self.lab.experiment), nl=False)
 
     def _describe_summary(
@@ -310,12 +310,12 @@ def _list_notes(analysis: Analysis, stage: str) -> list[str]:
     return list_notes(analysis, analysis.group.tables[stage], with_problems=False, with_remarks=is_verbose())
 
 
-def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], *, with_notes: bool) -> None:
+def _explain_unknown(analysis: Analysis, attempts: Sequence[Reading], detailed: Collection[str]) -> None:
     """Print what the stages with an UNKNOWN verdict or a problem have recorded about it."""
     by_stage = group_pairs((attempt.stage, attempt) for attempt in attempts if not attempt.is_complete)
     for stage, incomplete in by_stage.items():
         notes = _list_notes(analysis, stage)
-        if notes and with_notes:
+        if notes and stage not in detailed:
             console.show(f"Notes on the {stage} stage:", "bold")
             _show_list(notes)
         for attempt in incomplete:

@@ -74,7 +74,9 @@ def get_subject(claims: Sequence[Claim]) -> str:
 
 def title_effects(claims: Sequence[Claim]) -> str:
     """Return the header above the labels of the effects."""
-    return "A pod with `resources: {}`" if get_subject(claims) else "What happens"
+    topics = [finding.claims[0] for finding in FINDINGS]
+    has_other_effects = any(claim.effect and claim.id not in topics for claim in claims)
+    return "A pod with `resources: {}`" if get_subject(claims) and not has_other_effects else "What happens"
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

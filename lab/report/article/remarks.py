@@ -10,7 +10,7 @@ from lab.core.model import Cell
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import claims as article
 from lab.report.article import values as article_values
-from lab.report.article.findings import SHARE_NOISE, TOLERANCE, Finding, list_findings
+from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, Finding, list_findings
 from lab.report.versions import name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
@@ -33,7 +33,8 @@ NODE_INPUTS = ("kubelet/", "hugepages/", "program/", "kernel_parameters", "conte
 
 def describe_cause(analysis: Analysis) -> str:
     """Return the cause of the article's bug, if these results show it."""
-    is_seen = any(row.has_bad_value for row in analysis.effects(list(filter(article.has_bug, analysis.group.cells))))
+    rows = analysis.effects([cell for cell in analysis.group.cells if article.has_bug(cell)])
+    is_seen = any(row.has_bad_value and row.claim.id in TOPICS for row in rows)
     return article.CAUSE if article.get_subject(analysis.claims) and is_seen else ""
 
 

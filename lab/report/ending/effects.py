@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -33,8 +34,9 @@ class _Value(NamedTuple):
     annotation: str
 
     def generalize(self) -> _Value:
-        """Numbers agree if both are good, or both are bad."""
-        return self._replace(text="") if is_number(self.text) and self.good is not None else self
+        """Percentages are sampled, so they agree if both are good, or both are bad."""
+        is_percentage = is_number(self.text) and self.text.endswith("%")
+        return self._replace(text="") if is_percentage and self.good is not None else self
 
 
 def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
@@ -64,7 +66,12 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
 
 
 def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Column:
-    column = [name_exactly(cells[0]) if len(cells) == 1 else name_cells(cells, list(values), "\n")]
+    name = name_exactly(cells[0]) if len(cells) == 1 else name_cells(cells, list(values), ";\n")
+    column = [
+        "\n".join(
+            textwrap.fill(line, MIN_LABEL, break_long_words=False, break_on_hyphens=False) for line in name.splitlines()
+        )
+    ]
     for row in zip(*(values[cell] for cell in cells), strict=True):
         text = join_values(value.text for value in row).replace("% to ", " to ")
         column.append(f"{SIGNS[row[0].good]}{text}{row[0].annotation}")

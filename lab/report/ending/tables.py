@@ -10,6 +10,7 @@ from lab.claims.language import Claim
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
+from lab.report.article.claims import has_effect_if_missed
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly
@@ -58,7 +59,8 @@ def _to_plain_text(grid: Grid) -> TextTable:
 
 
 def _is_plain_miss(claim: Claim, judgement: Judgement) -> bool:
-    return judgement.verdict is Verdict.MISSED and bool(claim.effect) and not judgement.warning
+    has_sentence = bool(claim.effect) and has_effect_if_missed(claim)
+    return judgement.verdict is Verdict.MISSED and has_sentence and not judgement.warning
 
 
 def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bool) -> TextTable:

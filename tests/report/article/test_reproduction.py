@@ -93,7 +93,7 @@ def test_the_answer_precedes_the_table_and_a_missed_prediction(reference, report
         "All five findings of the article were reproduced on v1.36.5.",
         article.TITLE,
         "Its place in the eviction order",
-        "but the effect is there: 10.8% on 1.36",
+        "but the effect is there: 10.8% on v1.36.5",
     ]
     assert sorted(parts, key=text.index) == parts
 

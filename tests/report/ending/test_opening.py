@@ -88,7 +88,7 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
 
     assert rows == []
     (sentence,) = summary.list_misses(analysis)
-    assert "(`ratio < 0.10`), but the effect is there: 10.5% to 10.8% on 1.36; 1.37, fix off." in sentence
+    assert "(`ratio < 0.10`), but the effect is there: 10.5% to 10.8% on v1.36.5, v1.37.1 (fix off)." in sentence
     assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
     assert "only 10.8% of the CPU" in analysis.headlines["cpu"][0]
 
@@ -98,7 +98,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
     analysis = find(readings, "v1.36.5", claims=[claim])
 
-    assert analysis.describe_missed_effect(claim).endswith("and measured 10.8% on 1.36.")
+    assert analysis.describe_missed_effect(claim).endswith("on a busy node: 10.8% on v1.36.5.")
     assert analysis.headlines == {}
 
 
