@@ -13,9 +13,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
 from tabulate import tabulate
+
+from lab.results.store import Store
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -48,6 +51,18 @@ def measure_cpu_s(checkout, arguments, folder):
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+def measure_growth(folder):
+    """Return how much longer a summary takes with ten copies of each attempt than with one."""
+    store = Store(folder / "copies")
+    times_s = []
+    for number in range(1, 11):
+        for attempt in Store(folder / "results").attempts():
+            store.adopt(replace(attempt, is_reference=False, started=f"2027-01-{number:02}T00:00:00+00:00"), "copy")
+        if number in (1, 10):
+            times_s.append(min(measure_cpu_s(ROOT, ["summary", "--results", "copies"], folder) for _ in range(2)))
+    return times_s[1] / times_s[0]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("other", type=Path)
@@ -69,6 +84,7 @@ def main():
                 for checkout, folder in copies.items():
                     totals[checkout] += min(measure_cpu_s(checkout, arguments, folder) for _ in range(options.rounds))
             rows.append([title, totals[ROOT], totals[other], totals[ROOT] / totals[other]])
+        print(f"With ten times the attempts: {measure_growth(copies[ROOT]):.1f} times as long")
     print(tabulate(rows, ["Command", "This checkout, s", "The other, s", "Ratio"], "github", floatfmt=".2f"))
 
 
