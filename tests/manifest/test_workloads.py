@@ -283,7 +283,8 @@ def test_why_matches_every_value_of_the_chart_pods_on_real_nodes(cache, artifact
 
     assert result.returncode == 0, result.stderr
     assert "`lab why`" not in result.stdout, result.stdout
-    assert "1 pod gets another class; 9 pods have the same" in " ".join(result.stdout.split()), result.stdout
+    expected = "1 pod gets another class, of 10 objects compared. On the nodes, 9 pods have the same"
+    assert expected in " ".join(result.stdout.split()), result.stdout
 
 
 def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):
