@@ -162,7 +162,7 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
         case Cause.JOB_COMPLETES:
             return "the Job completes all the same"
         case Cause.STARVED:
-            return _add_starvation(_describe_starved(container, indication), indication)
+            return _add_starvation(_describe_starved(pod, container, indication), indication)
         case Cause.UNCLEAR_STATE:
             return f"the state of container {name} is {container.describe_state() or 'not reported'}"
         case Cause.UNCLEAR_PROBE:
@@ -212,7 +212,7 @@ def _add_starvation(text: str, indication: Indication) -> str:
     return f"{text}, but {indication.starvation.summarize()}, which can cause that"
 
 
-def _describe_starved(container: WatchedContainer, indication: Indication) -> str:
+def _describe_starved(pod: WatchedPod, container: WatchedContainer, indication: Indication) -> str:
     """Say what was seen of a container whose state a starved node may have decided."""
     subject = f"container {indication.container}"
     kill = container.find(Kind.PROBE_KILL)
@@ -224,6 +224,9 @@ def _describe_starved(container: WatchedContainer, indication: Indication) -> st
         return f"the kubelet stopped {subject}"
     if indication.probe:
         return f"the {indication.probe} probe of {subject} has failed"
+    if pod.in_hook and not container.was_created:
+        # Until the hook returns, the status shows none of the containers that the kubelet has just started.
+        return pod.problem
     return f"{subject} is not ready" if container.was_created else f"{subject} has not started"
 
 

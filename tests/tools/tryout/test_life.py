@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from lab.cli.main import main
+from lab.observe.starvation import Bottleneck, Starvation, Waits
 from lab.tools.tryout.output import cells, shutdown
 from lab.tools.tryout.output.cells import MeasuredCell
 from lab.workloads.pod_history.timeline import Kind
@@ -50,6 +51,15 @@ def test_the_outcome_and_the_shutdown(name, outcome, ending, exit_code):
     assert stage.describe_outcome(pod) == outcome
     assert ending in sentence if ending else sentence == ""
     assert decide_outcome(pod).exit_code == exit_code
+
+
+def test_a_starved_node_does_not_hide_a_running_hook(monkeypatch):
+    starvation = Starvation(cause=Bottleneck.POD, seconds=53, waited_s=6, ran_s=1, cpus=1)
+    monkeypatch.setattr(Waits, "find", lambda *_: starvation)
+
+    outcome = stage.describe_outcome(read_pod("in-hook"))
+
+    assert outcome.startswith("container app is still in its postStart hook, but the node was starved")
 
 
 def test_the_shutdown_changes_no_value_of_the_watch():
@@ -180,7 +190,8 @@ def test_on_a_real_node(cache, artifacts, tmp_path, monkeypatch, capsys):
     for text in (
         "Skipped Pod check",
         "Pod migration: completed.",
-        "Pod in-hook: container app is still in its postStart hook.",
+        # Nine pods that start on one CPU can starve each other, which the sentence then adds.
+        "Pod in-hook: container app is still in its postStart hook",
         "Pod all-again: container app exited with code 7.",
         "Pod deaf: ready for the",
         "s watched. When deleted, container app did not exit within",
