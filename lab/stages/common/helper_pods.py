@@ -2,6 +2,9 @@
 
 If a stage applies a policy, its helper pods run beside the critical pod in kube-system. An admission policy can also
 match that namespace, so it gets a condition that exempts these pods.
+
+A PriorityClass with ``globalDefault`` is meant to reach them. They then stay equal to the user's other pods without a
+class, which could otherwise preempt them.
 """
 
 from __future__ import annotations

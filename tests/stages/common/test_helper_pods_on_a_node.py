@@ -14,6 +14,8 @@ cases.db = { limits = { cpu = "500m", memory = "128Mi" }, memory_mib = 40 }
 POLICIES = """
 {apiVersion: v1, kind: ResourceQuota, metadata: {name: one-pod}, spec: {hard: {pods: "1", requests.memory: 1Gi}}}
 ---
+{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: usual}, value: 1000, globalDefault: true}
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: {name: limits}
