@@ -198,12 +198,32 @@ def list_eviction_changes(lab, revision, raw):
     return [change.name for change in list_missed_changes(attempt, lab.experiment)]
 
 
-@pytest.mark.parametrize(("kubelet_mib", "ok", "changes"), [(224, False, ["target"]), (190, True, []), (90, False, [])])
-def test_only_a_hog_that_missed_the_threshold_is_set_apart(make_lab, kubelet_mib, ok, changes):
-    config = {"kubeletconfig": {"evictionHard": {"memory.available": "5%"}}}
-    hog = build_hog_output(kubelet_mib=kubelet_mib, kernel_mib=105, ok=ok)
+def build_pressure(threshold, **figures):
+    config = {"kubeletconfig": {"evictionHard": {"memory.available": threshold}}}
+    return {"configz.json": json.dumps(config), "2-hog.jsonl": build_hog_output(**figures)}
 
-    assert list_eviction_changes(make_lab(WEB), 10, {"configz.json": json.dumps(config), "2-hog.jsonl": hog}) == changes
+
+@pytest.mark.parametrize(
+    ("threshold", "kernel_mib", "kubelet_mib", "ok", "changes"),
+    [
+        pytest.param("5%", 105, 224, False, ["target"], id="missed"),
+        pytest.param("5%", 100, 198, True, ["target"], id="now-unsafe"),
+        pytest.param("500Mi", 300, 421, True, ["target"], id="crossed-with-a-reserve"),
+        pytest.param("500Mi", 300, 235, True, [], id="crossed-without-a-reserve"),
+        pytest.param("5%", 100, 40, False, [], id="another-failure"),
+        pytest.param("2Gi", 1000, 1330, True, [], id="default-threshold"),
+    ],
+)
+def test_a_hog_is_set_apart_if_its_target_is_now_lower(make_lab, threshold, kernel_mib, kubelet_mib, ok, changes):
+    raw = build_pressure(threshold, kubelet_mib=kubelet_mib, kernel_mib=kernel_mib, ok=ok)
+    assert list_eviction_changes(make_lab(WEB), 10, raw) == changes
+
+
+@pytest.mark.parametrize(("cache_mib", "target_mib", "changes"), [(0, 222, ["target"]), (40, 182, [])])
+def test_the_recorded_figures_decide_whether_the_target_is_now_lower(make_lab, cache_mib, target_mib, changes):
+    raw = build_pressure("550Mi", kubelet_mib=target_mib + 314, kernel_mib=target_mib, ok=True)
+    raw["2-available.json"] = json.dumps({"kubelet_mib": 3710, "kernel_mib": 3414, "active_cache_mib": cache_mib})
+    assert list_eviction_changes(make_lab(WEB), 11, raw) == changes
 
 
 @pytest.mark.parametrize(
@@ -234,3 +254,50 @@ def test_only_an_attempt_under_a_foreign_policy_is_set_apart(make_lab, tmp_path,
 
     assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
     assert list_changes(old, lab.experiment) == ()
+
+
+@pytest.mark.parametrize(
+    ("reason", "changes"),
+    [("exceeded quota: team, requested: pods=1", ["helpers"]), ("failed quota: team: must specify cpu", [])],
+)
+def test_an_attempt_is_set_apart_if_the_probe_may_have_used_up_a_quota(make_lab, reason, changes):
+    raw = {"unstartable.txt": "web\n", "problem.txt": f'pod web: pods "web" is forbidden: {reason}'}
+    assert list_eviction_changes(make_lab(WEB), 10, raw) == changes
+
+
+@pytest.mark.parametrize(
+    ("stage", "name", "limit", "changes"),
+    [
+        ("eviction", "probe", "cpu", ["defaults"]),
+        ("eviction", "probe", None, []),
+        ("cpu", "neighbour", "memory", ["defaults"]),
+        ("cpu", "neighbour", "cpu", ["helpers", "defaults"]),
+        ("cpu", "web", "cpu", []),
+    ],
+)
+def test_an_attempt_is_set_apart_if_a_limit_range_changed_a_helper_pod(make_lab, stage, name, limit, changes):
+    pod = build("Pod", name, "lab", {"containers": [{}]})
+    if limit:
+        pod["metadata"]["annotations"] = {"kubernetes.io/limit-ranger": f"{limit} limit"}
+        pod["spec"]["containers"][0]["resources"] = {"limits": {limit: "1"}}
+    raw = {"1-probe.json": json.dumps(pod)} if name == "probe" else {"pods-1-web.json": json.dumps({"items": [pod]})}
+    lab = make_lab(WEB)
+    old = measure(lab, stage=by_name[stage], raw=raw, extra={REVISION: 10})
+
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
+
+
+@pytest.mark.parametrize("stage", ["class", "kernel"])
+@pytest.mark.parametrize(
+    ("revision", "resource", "changes"), [(10, "pods", ["quota-status"]), (10, "services", []), (11, "pods", [])]
+)
+def test_an_attempt_that_did_not_wait_for_its_quota_is_set_apart(
+    make_lab, tmp_path, stage, revision, resource, changes
+):
+    without_quota = measure(make_lab(WEB), OLD, stage=by_name[stage], extra={REVISION: revision})
+    (tmp_path / "manifests/quota.json").write_text(json.dumps(build("ResourceQuota", "q", "", {"hard": {resource: 1}})))
+    lab = make_lab(WEB)
+    old = measure(lab, NEW, stage=by_name[stage], extra={REVISION: revision})
+
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
+    assert list_missed_changes(without_quota, lab.experiment) == ()

@@ -28,6 +28,13 @@ def read_kubelet_config(attempt: Attempt) -> JSON:
     return dict(read_json(attempt, "raw/configz.json").get("kubeletconfig", {}))
 
 
+def read_text(attempt: Attempt, name: str) -> str:
+    """Return an empty string for a file that is absent."""
+    if name not in attempt.files:
+        return ""
+    return (attempt.path / name).read_text(encoding="utf-8", errors="replace")
+
+
 def read_json(attempt: Attempt, name: str) -> dict[str, Any]:
     """Return an empty object for a file that is absent or malformed. The stage's parser reports that."""
     if name not in attempt.files:

@@ -8,22 +8,19 @@ An attempt of a revision that is newer than this release is always set apart.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 
-from lab.core.model import JSON, ParseError, Stamp, sha256_text
+from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.observe.lines import parse_records
 from lab.observe.pods import has_readiness_probes
-from lab.results.identity import recorded, surroundings
+from lab.results.identity import hog_targets, recorded, surroundings
 from lab.results.store import Attempt
 from lab.stages.cpu import loads
-from lab.stages.eviction.crossing import find_miss
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
@@ -178,20 +175,8 @@ def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
     return 0 < threshold.target_mib < 1000 or threshold.grace_s >= LONG_GRACE_S
 
 
-def _missed_the_threshold(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the kubelet saw no shortage at the hog's target. Other attempts have a valid order."""
-    if attempt.stage not in EVICTION_STAGES:
-        return False
-    config = recorded.read_kubelet_config(attempt)
-    for name in attempt.files:
-        if not name.endswith("-hog.jsonl"):
-            continue
-        text = (attempt.path / name).read_text()
-        # The stage's parser reports output that is cut.
-        with suppress(ParseError):
-            if find_miss(parse_records(text, "hog", 3, or_version=2), config):
-                return True
-    return False
+def _had_higher_target(attempt: Attempt, experiment: Experiment) -> bool:
+    return attempt.stage in EVICTION_STAGES and hog_targets.had_higher_target(attempt)
 
 
 def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
@@ -347,12 +332,6 @@ CHANGES = (
     ),
     RevisionChange(
         revision=11,
-        name="target",
-        before="the eviction stages took only MemAvailable below the threshold, and not the kubelet's own figure",
-        affects=_missed_the_threshold,
-    ),
-    RevisionChange(
-        revision=11,
         name="files",
         before="the eviction stages did not wait until the working set of a pod with files was steady",
         affects=_did_not_wait_for_files,
@@ -370,6 +349,24 @@ CHANGES = (
         before="your policies also applied to the lab's own pods",
         affects=surroundings.had_policy_on_helper,
         invalidates=True,
+    ),
+    RevisionChange(
+        revision=11,
+        name="defaults",
+        before="your LimitRange gave its defaults to the lab's own pods",
+        affects=surroundings.had_defaults_on_helper,
+    ),
+    RevisionChange(
+        revision=11,
+        name="quota-status",
+        before="the class and kernel stages did not wait until your quotas applied",
+        affects=surroundings.did_not_wait_for_quota,
+    ),
+    RevisionChange(
+        revision=12,
+        name="target",
+        before="the hog left more memory available, so the kubelet saw a smaller shortage or none",
+        affects=_had_higher_target,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

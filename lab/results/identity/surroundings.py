@@ -1,13 +1,17 @@
-"""Find the attempts in which a policy acted on a pod that it was not meant for."""
+"""Find the attempts in which a policy did not act on exactly the pods that it was meant for."""
 
 from __future__ import annotations
 
+from lab.claims.judge import PROBLEM
+from lab.core.model import JSON
 from lab.experiment.model import Experiment
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common import helper_pods, policies
+from lab.stages.common.admission import ADMISSION_PREFIX
+from lab.stages.common.quota_records import EXCEEDED
 
 LIMIT_RANGER = "kubernetes.io/limit-ranger"
 """The annotation of a pod that has got defaults from a LimitRange."""
@@ -20,15 +24,50 @@ def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     return bool(policies.find_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
 
 
-def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a helper pod was rejected, or the lab's neighbour got limits."""
-    if UNSTARTABLE in attempt.files:
-        names = (attempt.path / UNSTARTABLE).read_text(encoding="utf-8").split()
-        return any(name in helper_pods.NAMES for name in names)
-    if "manifest/neighbour" not in attempt.stamp.inputs:
+def did_not_wait_for_quota(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the class or kernel stage had a quota on pods. The stamp has its name, but not its kind."""
+    if attempt.stage not in ("class", "kernel"):
         return False
+    quotas = [policy for policy in policies.list_policies(by_name[attempt.stage], experiment) if policy.counted]
+    return any(f"manifest/{quota.case}" in attempt.stamp.inputs for quota in quotas)
+
+
+def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a helper pod was rejected or shared an exhausted quota, or the lab's neighbour got a CPU limit."""
+    if any(name in helper_pods.NAMES for name in recorded.read_text(attempt, UNSTARTABLE).split()):
+        return True
+    if _list_exposed(attempt) and any(EXCEEDED in text for text in _list_rejections(attempt)):
+        return True
+    neighbour = _find_defaulted(attempt).get("neighbour")
+    return neighbour is not None and "cpu" in neighbour["spec"]["containers"][0]["resources"].get("limits", ())
+
+
+def had_defaults_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a LimitRange changed a helper pod. If no policy acted on one, its namespace decides no value."""
+    return bool(_find_defaulted(attempt))
+
+
+def _list_exposed(attempt: Attempt) -> list[str]:
+    """Return the helper pods that shared the namespace of the user's pods."""
+    return [name for name in ("probe", "neighbour") if f"manifest/{name}" in attempt.stamp.inputs]
+
+
+def _list_rejections(attempt: Attempt) -> list[str]:
+    """Return the texts that quote the API server about a pod that was not created."""
+    names = [name for name in attempt.files if name.startswith((f"raw/{PROBLEM}", f"raw/{ADMISSION_PREFIX}"))]
+    return [recorded.read_text(attempt, name) for name in names]
+
+
+def _find_defaulted(attempt: Attempt) -> dict[str, JSON]:
+    """Return the helper pods that have got defaults from a LimitRange, by name."""
+    exposed = _list_exposed(attempt)
+    if not exposed:
+        return {}
     listing = next((name for name in attempt.files if name.startswith("raw/pods-")), "")
-    for pod in recorded.read_json(attempt, listing).get("items", ()):
-        if pod["metadata"]["name"] == "neighbour" and LIMIT_RANGER in get_mapping(pod["metadata"], "annotations"):
-            return "cpu" in pod["spec"]["containers"][0]["resources"].get("limits", ())
-    return False
+    listed = list_mappings(recorded.read_json(attempt, listing), "items")
+    defaulted = {}
+    for pod in (recorded.read_json(attempt, "raw/1-probe.json"), *listed):
+        metadata = get_mapping(pod, "metadata")
+        if metadata.get("name") in exposed and LIMIT_RANGER in get_mapping(metadata, "annotations"):
+            defaulted[metadata["name"]] = dict(pod)
+    return defaulted

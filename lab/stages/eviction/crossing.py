@@ -23,6 +23,8 @@ ROOMY_MIB = 200
 """The MemAvailable that a suggested threshold leaves."""
 BLOCK_MIB = 16
 """node-scripts/hog.py holds its target to within this."""
+LEAST_GROWTH_MIB = 32
+"""Under pressure, the kubelet's excess grew by this much on Debian's kernel, which reported no active page cache."""
 LAST_SAMPLES = 30
 """The hog takes one per second, so these cover three rounds of the eviction manager."""
 
@@ -43,7 +45,8 @@ class Available:
 
     @property
     def _margin_mib(self) -> int:
-        return self.excess_mib + self.active_cache_mib + 2 * BLOCK_MIB
+        growth_mib = max(self.active_cache_mib, LEAST_GROWTH_MIB)
+        return self.excess_mib + growth_mib + 2 * BLOCK_MIB
 
     def choose_target_mib(self, threshold_mib: int, highest_mib: int) -> int | None:
         """Return the MemAvailable that takes the kubelet below a threshold, or None if no safe one does."""
@@ -66,8 +69,15 @@ class Available:
 
 def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | None:
     """Return the last figures of a hog that ran out of time with only MemAvailable below the threshold."""
-    if hog[-1]["ok"]:
+    held = None if hog[-1]["ok"] else read_held(hog, config)
+    if held is None:
         return None
+    available, threshold_mib = held
+    return available if available.kernel_mib < threshold_mib <= available.kubelet_mib else None
+
+
+def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
+    """Return the figures that a hog held at its end and the threshold in MiB, or None if no sample has them."""
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:
         return None
@@ -77,7 +87,7 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
         kubelet_mib=statistics.median_low(sample["summary"]["available"] for sample in samples) // MIB,
         kernel_mib=statistics.median_low(sample["mem_available_kib"] for sample in samples) // 1024,
     )
-    return available if available.kernel_mib < threshold.mib <= available.kubelet_mib else None
+    return available, threshold.mib
 
 
 def _has_figures(sample: Record) -> bool:

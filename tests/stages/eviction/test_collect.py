@@ -312,7 +312,7 @@ def build_reserving_node(threshold, excess_mib):
 
 @pytest.mark.parametrize(
     ("threshold", "excess_mib", "cache_mib", "target_mib"),
-    [("5%", 20, 99, 90), ("10%", 90, 99, 179), ("500Mi", 212, 0, 256), ("500Mi", -60, 90, 300), ("2Gi", 212, 0, 1000)],
+    [("5%", 20, 99, 90), ("10%", 90, 99, 179), ("500Mi", 212, 0, 224), ("500Mi", -60, 90, 300), ("2Gi", 212, 0, 1000)],
 )
 def test_the_hog_crosses_the_threshold_by_the_figure_of_the_kubelet(threshold, excess_mib, cache_mib, target_mib):
     node = build_reserving_node(threshold, excess_mib)

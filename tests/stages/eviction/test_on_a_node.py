@@ -1,5 +1,6 @@
 """The eviction stage and the equivalent steps on a real node."""
 
+import re
 import subprocess
 
 import pytest
@@ -48,3 +49,34 @@ def test_a_critical_pod_is_ranked_first_and_spared(engine, tmp_path, artifacts, 
     assert "1 falsified" in result.stdout, output
     assert any("FALSIFIED" in line and "opposite" in line for line in result.stdout.splitlines()), output
     assert "hog.py exited" not in output
+
+
+STOCK_RESERVE = """
+kubelet.evictionHard = { "memory.available" = "5%" }
+node.kernel_parameters = ["sysctl.vm.min_free_kbytes=67584"]
+cases.report = { memory_mib = 60 }
+cases.api = { requests = { memory = "128Mi" }, memory_mib = 40 }
+stages.eviction = {}
+"""
+
+
+@pytest.mark.e2e
+def test_the_threshold_that_a_refusal_advises_is_crossed(engine, tmp_path, artifacts, cache, monkeypatch):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    (tmp_path / "manifests").mkdir()
+    claim = CLAIM.format(name="order", stage="eviction", prediction="orders[0] == ['report', 'api']")
+    (tmp_path / "CLAIM.md").write_text(claim)
+    flags = ["--versions", NEWEST, "--provider=local", "--quick", f"--artifacts={artifacts}"]
+
+    def run(threshold):
+        (tmp_path / "manifests/cases.toml").write_text(STOCK_RESERVE.replace("5%", threshold))
+        argv = [*engine.lab, "run", str(tmp_path), *flags]
+        result = subprocess.run(argv, capture_output=True, text=True, timeout=900 * engine.slowdown)
+        return " ".join((result.stdout + result.stderr).split())
+
+    refusal = run("5%")
+    advice = re.search(r'Set "memory.available" = "(\d+Mi)"', refusal)
+
+    assert advice, refusal
+    assert "hog.py exited" not in refusal
+    assert "1 held" in run(advice[1])

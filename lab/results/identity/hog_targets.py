@@ -1,0 +1,43 @@
+"""Find the attempts of an eviction stage whose hog would now leave less memory available."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from lab.claims.judge import MALFORMED
+from lab.core.model import ParseError
+from lab.observe.lines import parse_records
+from lab.results.identity import recorded
+from lab.results.store import Attempt
+from lab.stages.eviction.crossing import BLOCK_MIB, Available, find_miss, read_held
+
+HOG_OUTPUT = "hog.jsonl"
+USUAL_CACHE_MIB = 140
+"""The active page cache of a local node before the hog starts. Revisions before 11 did not record it."""
+
+
+def had_higher_target(attempt: Attempt) -> bool:
+    """Report whether a hog missed the threshold, or the node's figures now give a lower target or none."""
+    for name in attempt.files:
+        # The stage's parser reports output that is cut or damaged.
+        with suppress(ParseError, *MALFORMED):
+            if name.endswith(HOG_OUTPUT) and _is_too_high(attempt, name):
+                return True
+    return False
+
+
+def _is_too_high(attempt: Attempt, name: str) -> bool:
+    hog = parse_records((attempt.path / name).read_text(), "hog", 3, or_version=2)
+    config = recorded.read_kubelet_config(attempt)
+    if find_miss(hog, config):
+        return True
+    held = read_held(hog, config)
+    if held is None:
+        return False
+    at_end, threshold_mib = held
+    before = recorded.read_json(attempt, name.replace(HOG_OUTPUT, "available.json"))
+    available = Available(**before) if before else replace(at_end, active_cache_mib=USUAL_CACHE_MIB)
+    stored_mib = int(hog[0]["options"]["target_mib"])
+    target_mib = available.choose_target_mib(threshold_mib, stored_mib)
+    return target_mib is None or stored_mib - target_mib > BLOCK_MIB
