@@ -28,6 +28,7 @@ EARLIER = {
     "0.14.2": "c60a9abd",
     "0.14.3": "235f787d",
     "0.15.0": "a943aa03",
+    "0.16.0": "d0b87f82",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
