@@ -163,7 +163,8 @@ def _put_versions_in_columns(
     columns = []
     for title, by_cell in by_title.items():
         groups = _group_agreeing(by_cell)
-        if len(by_title) > 1 and groups == [list(entries)]:
+        is_title_enough = len(by_title) > 1 or (bool(title) and len(known) == 1)
+        if is_title_enough and groups == [list(entries)]:
             merged = _merge_entries(list(by_cell.values()))
             columns.append(Column(title, "", merged))
             continue
