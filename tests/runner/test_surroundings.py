@@ -125,6 +125,23 @@ def test_one_allocation_needs_no_warning(tmp_path):
     assert not claim_check.list_warnings([claim_that("steps", "'db' not in steps.short.evicted")], experiment)
 
 
+@pytest.mark.parametrize("until", ["", ', until = "evicted 1"', ', until = "pod leaky Failed"'])
+@pytest.mark.parametrize(
+    ("text", "is_warned"),
+    [
+        ("'db' not in steps.short.evicted", True),
+        ("steps.short.evicted == ['leaky']", True),
+        ("steps.short.pods.db.phase == 'Running'", True),
+        ("steps.short.evicted[0] == 'leaky'", False),
+        ("steps.start.pods.db.phase == 'Running'", False),
+    ],
+)
+def test_a_step_that_ends_before_the_evictions_do_cannot_show_survival(tmp_path, until, text, is_warned):
+    steps = STEPS.replace(' }, until = "60 s"', f", once = true }}{until}")
+    warnings = claim_check.list_warnings([claim_that("steps", text)], load(tmp_path, PODS + steps))
+    assert ['until = "60 s"' in line for line in warnings] == [True] * is_warned
+
+
 def test_the_verdict_repeats_the_warning_about_the_hog():
     assert "once = true" in judge_one("eviction", "len(orders[0]) < 5", read_capture("eviction")).warning
 

@@ -350,11 +350,16 @@ DEFAULT_QUOTA = Decision(
 HOG = Decision(
     values=_name("stage", "len(orders)", "len(spared)"),
     action="takes back the memory that each eviction frees",
-    remedy="to see which pods survive a shortage, use a `press` step with once = true",
+    remedy='to see which pods survive a shortage, use a `press` step with once = true and until = "60 s"',
 )
 PRESS = Decision(
     values=_name("step", "len(evicted)"),
     action=HOG.action,
-    remedy="to see which pods survive a shortage, add once = true to `press`",
+    remedy='to see which pods survive a shortage, add once = true to `press`, with until = "60 s"',
 )
 PRESSED_PODS = replace(PRESS, values=PHASE | READINESS | _name("container", "ended", "reason"))
+EARLY_END = Decision(
+    values=PRESS.values | PRESSED_PODS.values,
+    action="ends the `press` step while the kubelet may still be evicting",
+    remedy='to see which pods survive the shortage, give the step until = "60 s"',
+)

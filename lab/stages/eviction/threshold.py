@@ -55,7 +55,7 @@ class Threshold:
             "  [[steps]]\n"
             '  name = "pressure"\n'
             f'  press = {{ available = "{self.mib * 4 // 5}Mi", once = true }}\n'
-            '  until = "evicted 1"'
+            '  until = "60 s"'
         )
 
 

@@ -18,6 +18,8 @@ from lab.stages.common.pod_use import Addition, PodUse
 from lab.workloads.steps.observation import StepResults
 
 EVICTIONS = re.compile(r"evict(?:ed|ing) (\d+)")
+FULL_WAIT = re.compile(r"[\d.]+ *s")
+"""Any other condition can be met before the last eviction."""
 
 
 def list_applied(steps: Sequence[JSON]) -> list[str]:
@@ -80,18 +82,36 @@ def _list_hogs(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
     return additions
 
 
+def _list_early_ends(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
+    """One allocation can cost several pods, which the kubelet evicts seconds apart. Pods are settled until then."""
+    names = []
+    for step in steps:
+        until = step.get("until", "settled")
+        if get_mapping(step, "press").get("once") and not FULL_WAIT.fullmatch(until):
+            names.append(step["name"])
+    return [Addition(decision=decisions.EARLY_END, pods=pods, steps=names)] if names else []
+
+
+def _plan_hogs(experiment: Experiment) -> list[Addition]:
+    steps = experiment.step_tables
+    return _list_hogs(steps, experiment.pods) + _list_early_ends(steps, experiment.pods)
+
+
 def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
+    steps = _read_steps(raw)
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
-    if not any(snapshot.ranking for snapshot in snapshots):
-        # The kubelet evicted nothing, so there was nothing to take back.
-        return []
-    return _list_hogs(_read_steps(raw), {name for snapshot in snapshots for name in snapshot.pods})
+    pods = {name for snapshot in snapshots for name in snapshot.pods}
+    additions = _list_early_ends(steps, pods)
+    # Without an eviction, there was nothing to take back.
+    if any(snapshot.ranking for snapshot in snapshots):
+        additions += _list_hogs(steps, pods)
+    return additions
 
 
 USE = PodUse(
     pod_list="the `apply` of a step",
     name_pods=_name_pods,
     read_pods=_read_pods,
-    plan_additions=lambda experiment: _list_hogs(experiment.step_tables, experiment.pods),
+    plan_additions=_plan_hogs,
     read_additions=_read_hogs,
 )
