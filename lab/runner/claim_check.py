@@ -42,7 +42,7 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
     measured = stage.pods(experiment)
     errors = []
     for name in list_named_pods(claim, stage.record.describe({})):
-        if name in names:
+        if name in names or name in stage.use.name_possible_pods(experiment):
             continue
         if name not in experiment.pods or name in measured:
             errors.append(

@@ -165,3 +165,10 @@ def test_the_error_gives_the_short_names_of_the_eviction_stage(tmp_path):
     experiment = load(tmp_path, "cases.web-a = {}\ncases.web-b = {}")
     (error,) = claim_check.find_errors([claim_that("eviction", "orders[0][0] == 'web-a'")], experiment)
     assert error.endswith("no pod 'web-a'; it calls those in stages.eviction.pods a, b")
+
+
+def test_a_command_may_create_a_pod_but_its_words_are_not_listed_as_pods(tmp_path):
+    experiment = load(tmp_path, PODS + STEPS.replace("cat /proc/meminfo", "kubectl run extra"))
+    claims = [claim_that("steps", f"'{name}' not in steps.look.evicted") for name in ("extra", "typo")]
+    (error,) = claim_check.find_errors(claims, experiment)
+    assert error.endswith("of a step db, leaky")

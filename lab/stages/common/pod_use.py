@@ -45,6 +45,8 @@ class PodUse:
     """Returns the pods that are no cases, with the namespaces that they name."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns what claims call the measured pods, if not as their cases."""
+    name_possible_pods: Callable[[Experiment], Collection[str]] = lambda experiment: ()
+    """Returns further names that a claim may use, because a command could create such pods."""
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()

@@ -45,8 +45,7 @@ def _list_node_words(steps: Sequence[JSON]) -> list[str]:
 
 def _name_pods(experiment: Experiment) -> list[str]:
     cases = [experiment.cases[name] for name in list_applied(experiment.step_tables) if name in experiment.cases]
-    names = [f"{case.name}-{NODE}" if case.static else case.name for case in cases if not case.objects]
-    return names + _list_node_words(experiment.step_tables)
+    return [f"{case.name}-{NODE}" if case.static else case.name for case in cases if not case.objects]
 
 
 def _read_pods(raw: Raw, view: Mapping[str, Any]) -> list[str]:
@@ -111,6 +110,7 @@ def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
 USE = PodUse(
     pod_list="the `apply` of a step",
     name_pods=_name_pods,
+    name_possible_pods=lambda experiment: _list_node_words(experiment.step_tables),
     read_pods=_read_pods,
     plan_additions=_plan_hogs,
     read_additions=_read_hogs,
