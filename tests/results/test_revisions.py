@@ -208,8 +208,8 @@ def build_pressure(threshold, **figures):
     [
         pytest.param("5%", 105, 224, False, ["target"], id="missed"),
         pytest.param("5%", 100, 198, True, ["target"], id="now-unsafe"),
-        pytest.param("500Mi", 300, 421, True, ["target"], id="crossed-with-a-reserve"),
-        pytest.param("500Mi", 300, 235, True, [], id="crossed-without-a-reserve"),
+        pytest.param("500Mi", 300, 480, True, ["target"], id="barely-crossed"),
+        pytest.param("500Mi", 300, 421, True, [], id="clearly-crossed"),
         pytest.param("5%", 100, 40, False, [], id="another-failure"),
         pytest.param("2Gi", 1000, 1330, True, [], id="default-threshold"),
     ],
@@ -258,7 +258,7 @@ def test_only_an_attempt_under_a_foreign_policy_is_set_apart(make_lab, tmp_path,
 
 @pytest.mark.parametrize(
     ("reason", "changes"),
-    [("exceeded quota: team, requested: pods=1", ["helpers"]), ("failed quota: team: must specify cpu", [])],
+    [("exceeded quota: team, requested: pods=1", ["shelter"]), ("failed quota: team: must specify cpu", [])],
 )
 def test_an_attempt_is_set_apart_if_the_probe_may_have_used_up_a_quota(make_lab, reason, changes):
     raw = {"unstartable.txt": "web\n", "problem.txt": f'pod web: pods "web" is forbidden: {reason}'}
@@ -268,10 +268,10 @@ def test_an_attempt_is_set_apart_if_the_probe_may_have_used_up_a_quota(make_lab,
 @pytest.mark.parametrize(
     ("stage", "name", "limit", "changes"),
     [
-        ("eviction", "probe", "cpu", ["defaults"]),
+        ("eviction", "probe", "cpu", ["shelter"]),
         ("eviction", "probe", None, []),
-        ("cpu", "neighbour", "memory", ["defaults"]),
-        ("cpu", "neighbour", "cpu", ["helpers", "defaults"]),
+        ("cpu", "neighbour", "memory", ["shelter"]),
+        ("cpu", "neighbour", "cpu", ["helpers", "shelter"]),
         ("cpu", "web", "cpu", []),
     ],
 )
@@ -285,19 +285,3 @@ def test_an_attempt_is_set_apart_if_a_limit_range_changed_a_helper_pod(make_lab,
     old = measure(lab, stage=by_name[stage], raw=raw, extra={REVISION: 10})
 
     assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
-
-
-@pytest.mark.parametrize("stage", ["class", "kernel"])
-@pytest.mark.parametrize(
-    ("revision", "resource", "changes"), [(10, "pods", ["quota-status"]), (10, "services", []), (11, "pods", [])]
-)
-def test_an_attempt_that_did_not_wait_for_its_quota_is_set_apart(
-    make_lab, tmp_path, stage, revision, resource, changes
-):
-    without_quota = measure(make_lab(WEB), OLD, stage=by_name[stage], extra={REVISION: revision})
-    (tmp_path / "manifests/quota.json").write_text(json.dumps(build("ResourceQuota", "q", "", {"hard": {resource: 1}})))
-    lab = make_lab(WEB)
-    old = measure(lab, NEW, stage=by_name[stage], extra={REVISION: revision})
-
-    assert [change.name for change in list_missed_changes(old, lab.experiment)] == changes
-    assert list_missed_changes(without_quota, lab.experiment) == ()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 
 from lab.claims.judge import MALFORMED
 from lab.core.model import ParseError
@@ -13,8 +12,6 @@ from lab.results.store import Attempt
 from lab.stages.eviction.crossing import BLOCK_MIB, Available, find_miss, read_held
 
 HOG_OUTPUT = "hog.jsonl"
-USUAL_CACHE_MIB = 140
-"""The active page cache of a local node before the hog starts. Revisions before 11 did not record it."""
 
 
 def had_higher_target(attempt: Attempt) -> bool:
@@ -37,7 +34,8 @@ def _is_too_high(attempt: Attempt, name: str) -> bool:
         return False
     at_end, threshold_mib = held
     before = recorded.read_json(attempt, name.replace(HOG_OUTPUT, "available.json"))
-    available = Available(**before) if before else replace(at_end, active_cache_mib=USUAL_CACHE_MIB)
+    # Revisions before 11 did not record the page cache, so only a hog that barely crossed the threshold counts.
+    available = Available(**before) if before else at_end
     stored_mib = int(hog[0]["options"]["target_mib"])
     target_mib = available.choose_target_mib(threshold_mib, stored_mib)
     return target_mib is None or stored_mib - target_mib > BLOCK_MIB

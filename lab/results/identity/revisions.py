@@ -352,15 +352,9 @@ CHANGES = (
     ),
     RevisionChange(
         revision=11,
-        name="defaults",
-        before="your LimitRange gave its defaults to the lab's own pods",
-        affects=surroundings.had_defaults_on_helper,
-    ),
-    RevisionChange(
-        revision=11,
-        name="quota-status",
-        before="the class and kernel stages did not wait until your quotas applied",
-        affects=surroundings.did_not_wait_for_quota,
+        name="shelter",
+        before="the lab's own pods ran in the namespace of your LimitRanges and quotas",
+        affects=surroundings.shared_policy_with_helper,
     ),
     RevisionChange(
         revision=12,

@@ -1,4 +1,4 @@
-"""Find the attempts in which a policy did not act on exactly the pods that it was meant for."""
+"""Find the attempts in which a policy acted on a pod that it was not meant for."""
 
 from __future__ import annotations
 
@@ -24,27 +24,22 @@ def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     return bool(policies.find_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
 
 
-def did_not_wait_for_quota(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the class or kernel stage had a quota on pods. The stamp has its name, but not its kind."""
-    if attempt.stage not in ("class", "kernel"):
-        return False
-    quotas = [policy for policy in policies.list_policies(by_name[attempt.stage], experiment) if policy.counted]
-    return any(f"manifest/{quota.case}" in attempt.stamp.inputs for quota in quotas)
-
-
 def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a helper pod was rejected or shared an exhausted quota, or the lab's neighbour got a CPU limit."""
+    """Report whether a helper pod was rejected, or the lab's neighbour got a CPU limit."""
     if any(name in helper_pods.NAMES for name in recorded.read_text(attempt, UNSTARTABLE).split()):
-        return True
-    if _list_exposed(attempt) and any(EXCEEDED in text for text in _list_rejections(attempt)):
         return True
     neighbour = _find_defaulted(attempt).get("neighbour")
     return neighbour is not None and "cpu" in neighbour["spec"]["containers"][0]["resources"].get("limits", ())
 
 
-def had_defaults_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a LimitRange changed a helper pod. If no policy acted on one, its namespace decides no value."""
-    return bool(_find_defaulted(attempt))
+def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a LimitRange changed a helper pod, or a quota ran out beside one.
+
+    In any other attempt, the namespace of the helper pods decides no value.
+    """
+    if not _list_exposed(attempt):
+        return False
+    return bool(_find_defaulted(attempt)) or any(EXCEEDED in text for text in _list_rejections(attempt))
 
 
 def _list_exposed(attempt: Attempt) -> list[str]:
