@@ -16,10 +16,9 @@ from lab.experiment.substitution.table import NODE
 from lab.manifest.workloads import get_mapping
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.workloads.steps.observation import StepResults
+from lab.workloads.steps.waits import SECONDS
 
 EVICTIONS = re.compile(r"evict(?:ed|ing) (\d+)")
-FULL_WAIT = re.compile(r"[\d.]+ *s")
-"""Any other condition can be met before the last eviction."""
 
 
 def list_applied(steps: Sequence[JSON]) -> list[str]:
@@ -82,11 +81,11 @@ def _list_hogs(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
 
 
 def _list_early_ends(steps: Sequence[JSON], pods: Collection[str]) -> list[Addition]:
-    """One allocation can cost several pods, which the kubelet evicts seconds apart. Pods are settled until then."""
+    """One allocation can cost several pods, which the kubelet evicts seconds apart. Only a time can outlast that."""
     names = []
     for step in steps:
         until = step.get("until", "settled")
-        if get_mapping(step, "press").get("once") and not FULL_WAIT.fullmatch(until):
+        if get_mapping(step, "press").get("once") and not SECONDS.fullmatch(until):
             names.append(step["name"])
     return [Addition(decision=decisions.EARLY_END, pods=pods, steps=names)] if names else []
 
