@@ -25,6 +25,7 @@ spec:
     - {name: app, image: example.com/app:1, resources: {requests: {cpu: 100m, memory: 64Mi}}}
 """
 SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {ports: [{port: 80}]}}"
+QUOTA = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: pods}, spec: {hard: {pods: 1}}}"
 POLICY = """
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -79,6 +80,7 @@ SCENARIOS = {
     "install-k3s": Scenario(cell=K3S),
     "install-k3s-gates": Scenario(cell=add_gates(K3S, *GATES), cases="kubelet.maxPods = 20"),
     "class": Scenario(stage="class", cases="cases.plain = {}"),
+    "class-quota": Scenario(stage="class", manifests={"web.yaml": WEB, "quota.yaml": QUOTA}),
     "kernel": Scenario(stage="kernel"),
     "kernel-files": Scenario(stage="kernel", cases='stages.kernel.files = ["cpuset.cpus", "pids.max"]'),
     "kernel-writes": Scenario(stage="kernel", cases="cases.web.write_mib = 1"),
@@ -93,7 +95,7 @@ SCENARIOS = {
         stage="dry-run",
         cases='stages.dry-run.manifest = "dry-runs.yaml"',
         manifests={
-            "quota.yaml": "{apiVersion: v1, kind: ResourceQuota, metadata: {name: pods}, spec: {hard: {pods: 1}}}",
+            "quota.yaml": QUOTA,
             "policy.yaml": (
                 "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: p}}"
             ),
@@ -103,6 +105,7 @@ SCENARIOS = {
     "cpu": Scenario(stage="cpu", cases="cases.plain = {}"),
     "cpu-loads": Scenario(stage="cpu", cases="cases.web = { busy = 3, memory_mib = 10 }"),
     "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
+    "eviction-quota": Scenario(stage="eviction", manifests={"web.yaml": WEB, "quota.yaml": QUOTA}),
     "eviction-priority": Scenario(
         stage="eviction-priority",
         cases=f"""
