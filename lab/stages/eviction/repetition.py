@@ -193,11 +193,14 @@ def resolve_slow_kills(
     """Convert kills that timed out into evictions; return the events and the names of those pods.
 
     After a timeout the kubelet logs "pod failed to evict", but ``evictPod`` in eviction_manager.go still returns true.
-    Such a pod is considered evicted only once its cleanup is logged.
+    Such a pod is considered evicted only once its cleanup is logged, or a ranking no longer has it. Until then, the
+    kubelet can choose it again, which is no further eviction.
     """
     resolved: list[EvictionEvent] = []
     slow: list[str] = []
     for position, event in enumerate(events):
+        if event.kind in ("failed", "evicted") and names.get(event.pods[0]) in slow:
+            continue
         if event.kind == "failed" and event.pods[0] in names:
             cleaned = _find_cleanup(events[position:], event.pods[0])
             if cleaned is not None:
@@ -212,6 +215,9 @@ def resolve_slow_kills(
 def _find_cleanup(events: Sequence[EvictionEvent], pod: str) -> EvictionEvent | None:
     for event in events:
         if event.kind == "cleaned_up" and pod in event.pods:
+            return event
+        # The kubelet waits only 30 seconds for a cleanup, and logs none after that.
+        if event.kind == "ranked" and pod not in event.pods:
             return event
     return None
 

@@ -317,8 +317,21 @@ def test_a_slow_kill_is_an_eviction_at_the_time_of_its_cleanup():
     ids=["no cleanup", "an earlier cleanup", "another pod"],
 )
 def test_other_failed_kills_are_not_evictions(lines):
-    result = repetition(log=[*LOG[:4], *lines, *LOG[5:]])
+    result = repetition(log=[*LOG[:4], *lines, ranking(15.1, B, A, CRITICAL), evicted(20.0, B)])
     assert (result.order, result.slow_kills) == (None, ())
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        pytest.param([ranking(13.0, A, B), evicted(13.2, A), cleaned_up(13.5, A)], id="a second kill succeeds"),
+        pytest.param([ranking(13.0, A, B), failed(13.2, A), cleaned_up(13.5, A)], id="a second kill is slow"),
+        pytest.param([], id="the next ranking lacks it"),
+    ],
+)
+def test_a_pod_that_outlasts_the_wait_for_its_cleanup_is_evicted_once(lines):
+    result = repetition(log=[*LOG[:4], failed(12.0, A), *lines, *LOG[5:]])
+    assert (result.order, result.slow_kills, len(result.evicted)) == (("a", "b"), ("a",), 2)
 
 
 def test_two_evictions_after_one_ranking_make_the_order_none():
