@@ -22,11 +22,13 @@ TIMEOUTS = (
     "DeadlineExceeded",
     "deadline exceeded",
     "timed out",
+    "context canceled",
     "failed to reserve sandbox name",
     "failed to reserve container name",
 )
 """How the kubelet and the runtime report one; no field tells it from other errors. A call that timed out still holds
-the name of its sandbox or container when the kubelet tries again."""
+the name of its sandbox or container when the kubelet tries again. The runtime sees the kubelet's timeout as a
+cancellation."""
 
 
 class Termination(NamedTuple):

@@ -188,7 +188,9 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
     assert ("the node was starved" in read_outcome(starve_watch(raw), "ready-1")[0]) == is_late
 
 
-@pytest.mark.parametrize(("error", "exit_code"), [("context deadline exceeded", 3), ("no such file", 1)])
+@pytest.mark.parametrize(
+    ("error", "exit_code"), [("context deadline exceeded", 3), ("context canceled", 3), ("no such file", 1)]
+)
 def test_a_container_that_a_starved_runtime_had_no_time_to_start_is_late(error, exit_code):
     identifier = f"containerd://{read_pod(WATCH, 'ready-1').containers['app'].status.id}"
     message = f"failed to create containerd task: {error}"
