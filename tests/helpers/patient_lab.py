@@ -6,15 +6,24 @@ The nodes of parallel tests starve each other, and an emulated node starves its 
 
 import math
 import sys
+from dataclasses import replace
+from functools import partial
 
 from lab.cli.main import start
-from lab.kubernetes import services, upstream
+from lab.kubernetes import contract, services, upstream
 from lab.nodes.local import provider
 from lab.observe import starvation
 from lab.stages import qos_class
 from lab.stages.common import context, startup
+from lab.stages.eviction import hog
 from lab.stages.eviction import stage as eviction
 from lab.workloads.watch import collect
+
+
+def press_longer(press, slowdown, ctx, *args):
+    params = {**ctx.params, "deadline_s": ctx.params["deadline_s"] * slowdown}
+    press(replace(ctx, params=params), *args)
+
 
 if __name__ == "__main__":
     slowdown = int(sys.argv.pop(1))
@@ -28,5 +37,9 @@ if __name__ == "__main__":
     if slowdown > 1:
         # Frequent statistics kept an emulated kubelet so busy that reading them timed out.
         eviction.FAST_STATISTICS = ()
+        # An emulated runtime needed more than the kubelet's two minutes to start four containers at once.
+        contract.KUBELET["runtimeRequestTimeout"] = f"{2 * slowdown}m"
+        # An eviction took up to a minute.
+        hog.press = partial(press_longer, hog.press, slowdown)
     starvation.LEAST_WAIT_S = math.inf
     start()
