@@ -111,8 +111,17 @@ def _select_containers(pod: PodSnapshot) -> dict[str, MeasuredContainer]:
 
 
 def _select_evictions(state: Snapshot) -> dict[int, Eviction]:
-    events = state.select(Kind.EVICTING)
-    return {position: Eviction(position, event) for position, event in enumerate(events, start=1)}
+    """The kubelet chooses a pod again if it is slow to stop, which is no further eviction."""
+    first: dict[str, Event] = {}
+    for event in state.select(Kind.EVICTING):
+        first.setdefault(event.uid, event)
+    return {position: Eviction(position, event) for position, event in enumerate(first.values(), start=1)}
+
+
+def _list_evicted(state: Snapshot) -> tuple[str, ...] | None:
+    if state.ranking is None:
+        return None
+    return tuple(eviction.event.pod for eviction in _select_evictions(state).values())
 
 
 def _list_pods(state: Snapshot, kind: Kind) -> tuple[str, ...]:
@@ -353,7 +362,7 @@ STATE = Record[Snapshot](
         ),
         Field(
             "evicted",
-            lambda state: None if state.ranking is None else _list_pods(state, Kind.EVICTING),
+            _list_evicted,
             lambda state: state.locate_first(Kind.EVICTING),
             shape=lambda keys: PodNames(),
         ),

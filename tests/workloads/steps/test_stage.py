@@ -123,6 +123,13 @@ def test_eviction_order_and_usage_come_from_the_kubelet_log(raw):
     assert snapshot.ranking == ("over-its-request", "asks-nothing", "blocked")
 
 
+def test_a_pod_that_the_kubelet_chooses_twice_is_evicted_once(raw):
+    raw["7-evictions.log"] *= 2
+
+    assert len(steps.parse(raw).steps["pressure"].snapshot.select(Kind.EVICTING)) == 6
+    assert view_steps(raw)["pressure"]["evicted"] == ("over-its-request", "asks-nothing", "blocked")
+
+
 def test_evictions_are_unknown_without_the_kubelet_log(raw):
     del raw["7-evictions.log"]
 
