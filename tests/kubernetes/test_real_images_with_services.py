@@ -98,8 +98,8 @@ CONNECTIONS = {
 
 @pytest.fixture(scope="module")
 def cluster(engine, cache, artifacts):
-    # Beside other nodes, the kubelet reports the end of a pod late.
-    duration = f"--duration={max(45, 15 * engine.slowdown)}"
+    # Beside other nodes, the kubelet reports the end of a pod late: under emulation, by more than two minutes.
+    duration = f"--duration={max(45, 40 * engine.slowdown)}"
     with keep_cluster(engine, cache, artifacts, MANIFEST, "--real-images", duration) as kept:
         yield kept
 
