@@ -389,13 +389,14 @@ def test_slow_kills_are_evictions_at_the_time_of_their_cleanup():
     assert [event.after_s for event in repetition.evicted] == [round(float(line[:17]) - press, 1) for line in ends]
 
 
-def test_a_failed_kill_without_cleanup_is_not_an_eviction():
+def test_a_failed_kill_without_cleanup_ends_at_the_first_ranking_without_the_pod():
     raw = load(VERSION, STAGE)
     without_lines(LOG, "cleaned up", "evict-emp")(raw)
     [repetition] = observation_of(STAGE, VERSION, raw).repetitions
 
-    assert repetition.order is None
-    assert repetition.slow_kills == ("ctl", "gua-ctl")
+    assert repetition.order == PODS
+    end = raw[LOG].splitlines()[repetition.evicted[PODS.index("emp")].line - 1]
+    assert 'pods ranked for eviction" pods=["lab/evict-gua-emp"' in end
 
 
 # --- with one pod of lower priority -----------------------------------------------------------------------------------
