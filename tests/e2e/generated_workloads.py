@@ -85,9 +85,6 @@ def build_spec(rng, *, is_task):
         # A task's hook could outlive its container.
         if not is_task or hook == "false":
             app["lifecycle"] = {"postStart": {"exec": {"command": [hook]}}}
-        if is_task and hook == "false":
-            # A short task can exit with code 0 within its grace period, so a race would decide its phase.
-            app["command"] = ["sh", "-c", "sleep 40"]
     spec = {"containers": [app], "initContainers": [], "volumes": [{"name": "state", "emptyDir": {}}]}
     if script := choose(rng, [None, None, "true"], ["exit 2", IDLE, FAILS_ONCE + "true", FAILS_ONCE + "true"], 0.18):
         spec["initContainers"].append(build_container("setup", script))
