@@ -182,6 +182,13 @@ class Status(_Record, frozen=True):
         """Whether the pod is in a terminal phase."""
         return self.phase in ("Succeeded", "Failed")
 
+    @property
+    def has_completed(self) -> bool:
+        """Whether the kubelet says that the pod has succeeded. It sets the phase only once the sandbox has stopped."""
+        if self.is_finished:
+            return self.phase == "Succeeded"
+        return self.find("Ready").reason == "PodCompleted"
+
     def find(self, condition: str) -> Condition:
         """Return a condition; an empty one if it is absent."""
         for entry in self.conditions:

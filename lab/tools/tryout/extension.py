@@ -61,6 +61,8 @@ def describe_wait(watch: Round, name: str, assessment: Assessment, remaining_s: 
     pod = watch.pods[name]
     if pod.awaits_hook_output:
         return "its postStart hook has failed, and the kubelet has not reported its output yet"
+    if assessment.awaits_phase:
+        return "it has completed, and the kubelet has not set its phase yet"
     if assessment.is_good and (growth := watch.find_exhausting(name, remaining_s)):
         return f"its memory is rising towards its limit: {growth.describe()}"
     return describe_outcome(pod, replace(assessment, reservations=_list_due(assessment)))
@@ -100,7 +102,7 @@ class Extension:
         expected = read_expectations(workload)
         pod = watch.pods[name]
         assessment = decide(pod, expected)
-        if assessment.is_good and not is_last:
+        if assessment.is_good and not is_last and not assessment.awaits_phase:
             return False
         remaining_s = self._deadline.remaining_s()
         is_late = name in self._awaited or pod.find_first_s(Kind.UNREADY) is not None

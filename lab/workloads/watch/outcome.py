@@ -82,6 +82,8 @@ class Cause(enum.Enum):
     NEAR_DEADLINE = enum.auto()
     NO_PROBE_RESULT = enum.auto()
     YOUNG_KUBELET = enum.auto()
+    # This decides COMPLETED before the pod's phase does.
+    COMING_PHASE = enum.auto()
     # These only qualify an outcome.
     MAY_NEED_PEERS = enum.auto()
     PROBE_ERROR = enum.auto()
@@ -169,8 +171,15 @@ class Assessment:
         return self.is_good and not self.reservations
 
     @property
+    def awaits_phase(self) -> bool:
+        """Whether the pod has completed, but its phase, which Helm, Jobs and quotas read, does not say so yet."""
+        return Indication(Cause.COMING_PHASE) in self.indications
+
+    @property
     def is_final(self) -> bool:
         """Whether no later event can improve it. Nothing in the lab sets a readiness gate."""
+        if self.awaits_phase:
+            return False
         is_gated = Indication(Cause.READINESS_GATE) in self.indications
         return is_gated or self.outcome in (Outcome.FAILED, Outcome.COMPLETED)
 
@@ -560,6 +569,8 @@ def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
         return Assessment(Outcome.READY, reservations=reservations, ready_s=pod.end_s - _find_last_ready_s(pod))
     if running and pod.spec.get("readinessGates"):
         return _cannot_tell(Indication(Cause.READINESS_GATE))
+    if pod.status and pod.status.has_completed:
+        return Assessment(Outcome.COMPLETED, (Indication(Cause.COMING_PHASE),))
     return Assessment()
 
 

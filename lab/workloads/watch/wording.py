@@ -142,6 +142,8 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             if pod.status and pod.status.phase == "Succeeded":
                 return "the pod has completed"
             return "the pod is ready" if pod.status and pod.status.is_ready else "the pod is not ready"
+        case Cause.COMING_PHASE:
+            return "completed"
         case Cause.OVER_QUOTA:
             assert pod.admission is not None
             return f"not ready: its quota admits only {_count_pods(assessment, pod.admission.admitted_pods)}"

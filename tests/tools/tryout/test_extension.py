@@ -347,6 +347,19 @@ def test_a_healthy_pod_is_not_watched_longer(monkeypatch):
     assert extend(monkeypatch, lambda seconds: find_pod("ready-1")) == (0, [])
 
 
+@pytest.mark.parametrize("is_last", [False, True])
+def test_the_phase_of_a_completed_pod_is_awaited(monkeypatch, is_last):
+    """Until then, the pod counts against a quota that the pods after a Helm hook may need."""
+
+    def find_completed(seconds):
+        without_sidecar = {"spec.initContainers": [], "status.initContainerStatuses": []}
+        return find_pod("sidecar-11", {**without_sidecar, "status.phase": "Running" if seconds < 6 else "Succeeded"})
+
+    seconds, (line,) = extend(monkeypatch, find_completed, is_last=is_last)
+    assert seconds == 6
+    assert line.startswith("Pod web: it has completed, and the kubelet has not set its phase yet; waiting")
+
+
 def test_the_wait_is_announced_once_and_ends_at_the_limit(monkeypatch):
     seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("init-hangs-10"))
     assert seconds == extension.LIMIT_S

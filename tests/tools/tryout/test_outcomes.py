@@ -114,6 +114,22 @@ def test_a_job_is_judged_by_its_deadline(deadline_s, turns, outcome):
     assert judge("late", deadline_s=deadline_s, turns=turns).outcome is outcome
 
 
+@pytest.mark.parametrize("is_job", [False, True])
+@pytest.mark.parametrize(
+    ("phase", "reason", "exit_code"),
+    [
+        ("Running", "PodCompleted", 0),
+        ("Pending", "PodCompleted", 0),
+        ("Running", "ContainersNotReady", 3),
+        ("Failed", "PodCompleted", 3),
+    ],
+)
+def test_the_ready_condition_shows_a_completion_before_the_phase_does(is_job, phase, reason, exit_code):
+    ready = {"type": "Ready", "status": "False", "reason": reason}
+    raw = edit("late", {"status.phase": phase, "status.conditions": [ready]})
+    assert judge("late", raw, is_job=is_job, deadline_s=None).exit_code == exit_code
+
+
 def test_a_container_that_always_restarts_has_not_completed():
     raw = edit("late", {"spec.restartPolicy": "Always", "status.phase": "Running"})
     assessment = decide(read_pod("late", raw), Expectations())
