@@ -94,7 +94,7 @@ def ask_the_cluster(names, cluster):
     time.sleep(STORAGE_S if has_storage_limit else ORACLE_S)
     # If the two disagree, this shows whether the cluster was only slow.
     print(cluster.kubectl("get", "pods,jobs", "-A"))
-    objects = json.loads(cluster.kubectl("get", "pods,jobs", "-A", "-o", "json"))["items"]
+    objects = json.loads(cluster.kubectl("get", "pods,jobs,events", "-A", "-o", "json"))["items"]
     news = {name: name in accepted and is_good(name, objects, cluster) for name in names}
     cluster.kubectl("delete", "cronjobs,jobs,deployments,statefulsets,daemonsets,pods", "-A", "-l", "app")
     return news
@@ -119,12 +119,21 @@ def submit(workload, cluster):
     return True
 
 
+def has_failed_container(pod, objects):
+    """As the manual defines it, a restart or a kill is a failure even if the pod then becomes ready or completes.
+
+    Only an event shows the kill of a task that exits with code 0 within its grace period.
+    """
+    statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
+    events = [obj for obj in objects if obj["kind"] == "Event"]
+    reasons = {event["reason"] for event in events if event["involvedObject"].get("uid") == pod["metadata"]["uid"]}
+    return any(status["restartCount"] for status in statuses) or reasons >= {"FailedPostStartHook", "Killing"}
+
+
 def is_good(name, objects, cluster):
     pods = [obj for obj in objects if obj["kind"] == "Pod" and obj["metadata"]["labels"].get("app") == name]
-    for pod in pods:
-        statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
-        if any(status["restartCount"] for status in statuses):
-            return False
+    if any(has_failed_container(pod, objects) for pod in pods):
+        return False
     kind = WORKLOADS[name]["kind"]
     if kind == "Pod":
         is_server = pods[0]["spec"]["restartPolicy"] == "Always"
