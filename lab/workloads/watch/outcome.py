@@ -59,6 +59,7 @@ class Cause(enum.Enum):
     DEADLINE = enum.auto()
     # These say what came of such a failure.
     AFTER_RETRY = enum.auto()
+    POD_COMPLETES = enum.auto()
     JOB_FAILS = enum.auto()
     JOB_RETRIES = enum.auto()
     JOB_COMPLETES = enum.auto()
@@ -119,6 +120,7 @@ _UP_TO_THE_PROGRAM = (
     Cause.HOOK_KILL,
     Cause.BEING_KILLED,
     Cause.DEADLINE,
+    Cause.POD_COMPLETES,
     Cause.JOB_FAILS,
     Cause.JOB_RETRIES,
     Cause.STILL_INITIALIZING,
@@ -366,8 +368,11 @@ def list_error_codes(container: WatchedContainer) -> list[int]:
 
 
 def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Indication]) -> Iterator[Indication]:
+    """Say what came of a failure. A completion does not undo it: a killed task can exit with code 0 unfinished."""
     if expected.is_job:
         yield from _iter_job_reaction(pod, expected)
+    elif pod.status and pod.status.has_completed and Indication(Cause.ENDED_BY_KUBELET) not in failures:
+        yield Indication(Cause.POD_COMPLETES)
     elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
         yield Indication(Cause.AFTER_RETRY)
 

@@ -138,9 +138,9 @@ def _describe(pod: WatchedPod, assessment: Assessment, indication: Indication) -
             return _describe_kept_running(pod, assessment, name)
         case Cause.DEADLINE | Cause.NEAR_DEADLINE:
             return _describe_deadline(assessment, indication)
+        case Cause.POD_COMPLETES:
+            return "the pod has completed all the same"
         case Cause.AFTER_RETRY:
-            if pod.status and pod.status.phase == "Succeeded":
-                return "the pod has completed"
             return "the pod is ready" if pod.status and pod.status.is_ready else "the pod is not ready"
         case Cause.COMING_PHASE:
             return "completed"

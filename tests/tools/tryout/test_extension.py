@@ -73,6 +73,28 @@ def add_event(item, reason, message, **fields):
     return json.dumps({"items": [*others, event | fields]})
 
 
+@pytest.mark.parametrize(
+    ("reason", "message", "sentence"),
+    [
+        (
+            "FailedPostStartHook",
+            "PostStartHook failed",
+            "container app was killed after its postStart hook failed; the pod has completed all the same",
+        ),
+        (
+            "Killing",
+            "Container app failed liveness probe",
+            "container app was killed after its liveness probe failed; the pod has completed all the same",
+        ),
+        ("Evicted", "Its volume is full.", "Evicted: Its volume is full."),
+    ],
+)
+def test_a_killed_task_that_exits_with_code_0_has_failed(reason, message, sentence):
+    item = find_pod("sidecar-11")
+    pod = preview(item, add_event(item, reason, message)).pods["sidecar-11"]
+    assert (decide(pod).outcome, describe_outcome(pod)) == (Outcome.FAILED, sentence)
+
+
 @pytest.mark.parametrize("name", [name for name, pod in WATCHED.items() if pod.status])
 def test_a_look_during_the_watch_agrees_with_its_end(name):
     during, after = ((decide(pod).is_good, is_awaited(pod)) for pod in (look_at(name), WATCHED[name]))

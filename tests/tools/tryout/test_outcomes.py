@@ -131,7 +131,7 @@ def test_the_ready_condition_shows_a_completion_before_the_phase_does(is_job, ph
 
 
 def test_a_container_that_always_restarts_has_not_completed():
-    raw = edit("late", {"spec.restartPolicy": "Always", "status.phase": "Running"})
+    raw = edit("late", {"spec.restartPolicy": "Always", "status.phase": "Running", "status.conditions": []})
     assessment = decide(read_pod("late", raw), Expectations())
     assert (assessment.exit_code, list_causes(assessment)) == (1, [Cause.COMING_RESTART])
 

@@ -218,7 +218,11 @@ def test_a_job_may_complete_before_its_failing_probe_kills_it():
 
 @pytest.mark.parametrize(
     ("raw", "name", "state"),
-    [(OUTCOMES, "used", "is ready"), (OUTCOMES, "late", "has completed"), (WATCH, "never-ready", "is not ready")],
+    [
+        (OUTCOMES, "used", "is ready"),
+        (OUTCOMES, "late", "has completed all the same"),
+        (WATCH, "never-ready", "is not ready"),
+    ],
 )
 def test_an_init_container_that_failed_once_is_described_as_that(raw, name, state):
     pod = read_pod(raw, name)
