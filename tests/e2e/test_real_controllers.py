@@ -120,9 +120,9 @@ def submit(workload, cluster):
 
 
 def has_failed_container(pod, objects):
-    """As the manual defines it, a restart or a kill is a failure even if the pod then becomes ready or completes.
+    """Return whether the kubelet has restarted a container, or killed it after its postStart hook failed.
 
-    Only an event shows the kill of a task that exits with code 0 within its grace period.
+    Here, the lab is stricter than a controller: its manual calls both a failure, even if the pod then completes.
     """
     statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
     events = [obj for obj in objects if obj["kind"] == "Event"]
