@@ -404,7 +404,7 @@ def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Indi
         # The controller only sees the restarts of a pod that still runs.
         if not pod.status.is_finished:
             yield Indication(Cause.JOB_FAILS)
-    elif _has_completed(pod):
+    elif pod.status.has_completed or _has_completed(pod):
         yield Indication(Cause.JOB_COMPLETES)
     elif pod.status.phase == "Failed":
         yield Indication(Cause.JOB_RETRIES if limit else Cause.JOB_FAILS)

@@ -150,9 +150,12 @@ def test_a_container_that_got_its_stop_signal_is_not_ready_although_the_event_wa
     assert (assessment.exit_code, list_causes(assessment)) == (1, [Cause.BEING_KILLED])
 
 
+@pytest.mark.parametrize("phase", ["Succeeded", "Running"])
 @pytest.mark.parametrize(("deadline_s", "cause"), [(5, Cause.DEADLINE), (None, Cause.JOB_COMPLETES)])
-def test_a_job_completes_after_a_restart_only_within_its_deadline(deadline_s, cause):
-    raw = edit("late", {"spec.restartPolicy": "OnFailure", "status.containerStatuses.0.restartCount": 1})
+def test_a_job_completes_after_a_restart_only_within_its_deadline(deadline_s, cause, phase):
+    raw = edit(
+        "late", {"spec.restartPolicy": "OnFailure", "status.containerStatuses.0.restartCount": 1, "status.phase": phase}
+    )
     assert list_causes(judge("late", raw, deadline_s=deadline_s))[-1] is cause
 
 
