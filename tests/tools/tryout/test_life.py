@@ -62,6 +62,18 @@ def test_a_starved_node_does_not_hide_a_running_hook(monkeypatch):
     assert outcome.startswith("container app is still in its postStart hook, but the node was starved")
 
 
+@pytest.mark.parametrize(
+    ("name", "seen"), [("no-program", "the preStop hook of container app failed; "), ("overrun", "")]
+)
+def test_a_starved_shutdown_names_a_failed_hook_before_the_doubt(name, seen):
+    starvation = Starvation(cause=Bottleneck.SERVICES, seconds=8, waited_s=6, ran_s=1, cpus=1)
+    pod = read_pod(name)
+    starved = replace(pod, shutdown=replace(pod.shutdown, starvation=starvation, duration_s=8))
+
+    doubt = "the lab cannot tell whether it stops cleanly, because the node was starved"
+    assert shutdown.describe_problems(starved) == f"when deleted, {seen}{doubt}"
+
+
 def test_the_shutdown_changes_no_value_of_the_watch():
     without = {name: text for name, text in RAW.items() if "shutdown" not in name}
     assert stage.STAGE.view(stage.parse(without)) == stage.STAGE.view(stage.parse(RAW))

@@ -51,8 +51,8 @@ def list_problems(pod: WatchedPod, *, is_brief: bool = False) -> list[tuple[str,
         return [(clause, "The kubelet does not stop a pod while a postStart hook runs: give the hook a timeout.")]
     problems = []
     for name, stop in shutdown.containers.items():
-        if stop.has_hook_failed and not stop.has_hook_overrun:
-            problems.append((f"the preStop hook of container {name} failed", ""))
+        if failed_hook := _describe_failed_hook(name, stop):
+            problems.append(failed_hook)
         if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
             problems.append(problem)
     is_unseen = shutdown.duration_s is None or any(stop.exit_code is None for stop in shutdown.containers.values())
@@ -64,10 +64,12 @@ def list_problems(pod: WatchedPod, *, is_brief: bool = False) -> list[tuple[str,
 def _list_problems_when_starved(
     pod: WatchedPod, shutdown: Shutdown, starvation: Starvation, *, is_brief: bool
 ) -> list[tuple[str, str]]:
-    """Return the problems that the node cannot have caused, and what the lab cannot tell."""
+    """Return the failed hooks, the ends that the node cannot have caused, and what the lab cannot tell."""
     problems = []
     open_stops = []
     for name, stop in shutdown.containers.items():
+        if failed_hook := _describe_failed_hook(name, stop):
+            problems.append(failed_hook)
         is_sidecar = pod.containers[name].kind == SIDECAR
         problem = _describe_end(name, stop, shutdown, is_sidecar=is_sidecar)
         if problem and _is_own_end(stop, shutdown, is_sidecar=is_sidecar):
@@ -90,6 +92,13 @@ def _is_own_end(stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> bool:
     if stop.was_killed:
         return not (shutdown.program_starvation or stop.pre_stop or is_sidecar)
     return not stop.has_hook_overrun and stop.exit_code not in (None, 0, SIGTERM_EXIT_CODE, SIGKILL_EXIT_CODE)
+
+
+def _describe_failed_hook(name: str, stop: Stop) -> tuple[str, str] | None:
+    """A hook that outlasts the grace period fails only because its container is killed."""
+    if stop.has_hook_failed and not stop.has_hook_overrun:
+        return f"the preStop hook of container {name} failed", ""
+    return None
 
 
 def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> tuple[str, str] | None:
