@@ -29,6 +29,7 @@ EARLIER = {
     "0.14.3": "235f787d",
     "0.15.0": "a943aa03",
     "0.16.0": "d0b87f82",
+    "0.16.1": "f82e5162",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
