@@ -183,7 +183,7 @@ class Status(_Record, frozen=True):
         return self.phase in ("Succeeded", "Failed")
 
     @property
-    def has_completed(self) -> bool:
+    def reports_completion(self) -> bool:
         """Whether the kubelet says that the pod has succeeded. It sets the phase only once the sandbox has stopped."""
         if self.is_finished:
             return self.phase == "Succeeded"

@@ -371,7 +371,7 @@ def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Ind
     """Say what came of a failure. A completion does not undo it: a killed task can exit with code 0 unfinished."""
     if expected.is_job:
         yield from _iter_job_reaction(pod, expected)
-    elif pod.status and pod.status.has_completed and Indication(Cause.ENDED_BY_KUBELET) not in failures:
+    elif pod.status and pod.status.reports_completion and Indication(Cause.ENDED_BY_KUBELET) not in failures:
         yield Indication(Cause.POD_COMPLETES)
     elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
         yield Indication(Cause.AFTER_RETRY)
@@ -404,7 +404,7 @@ def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Indi
         # The controller only sees the restarts of a pod that still runs.
         if not pod.status.is_finished:
             yield Indication(Cause.JOB_FAILS)
-    elif pod.status.has_completed or _has_completed(pod):
+    elif pod.status.reports_completion or _has_completed(pod):
         yield Indication(Cause.JOB_COMPLETES)
     elif pod.status.phase == "Failed":
         yield Indication(Cause.JOB_RETRIES if limit else Cause.JOB_FAILS)
@@ -574,7 +574,7 @@ def _check_readiness(pod: WatchedPod, expected: Expectations) -> Assessment:
         return Assessment(Outcome.READY, reservations=reservations, ready_s=pod.end_s - _find_last_ready_s(pod))
     if running and pod.spec.get("readinessGates"):
         return _cannot_tell(Indication(Cause.READINESS_GATE))
-    if pod.status and pod.status.has_completed:
+    if pod.status and pod.status.reports_completion:
         return Assessment(Outcome.COMPLETED, (Indication(Cause.COMING_PHASE),))
     return Assessment()
 
