@@ -7,15 +7,16 @@ import os
 import pickle
 import signal
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from multiprocessing import Pipe, get_context, resource_tracker
 from multiprocessing.connection import Connection
 from threading import Thread
 from typing import Any, Generic, TypeVar
 
+from lab.core.model import Interrupted, LabError
 from lab.core.progress import configure_logging
-from lab.core.signals import defer_signals, ignore_signals
+from lab.core.signals import defer_signals, ignore_signals, interrupt_on_signal
 
 T = TypeVar("T")
 
@@ -53,6 +54,27 @@ class Child(Generic[T]):
         with suppress(EOFError):
             return self._receiver.recv() if self._receiver.poll() else None
         return None
+
+
+@contextmanager
+def prepare_beside(prepare: Callable[[], object], *, fork: bool) -> Iterator[None]:
+    """Call a function in a child process during the block. Wait for it afterwards, or stop it if the block fails.
+
+    This only saves time. The function must be called again when its work is needed, which reports its errors.
+    """
+
+    def run() -> None:
+        with suppress(LabError, OSError, Interrupted), interrupt_on_signal():
+            prepare()
+
+    child = Child(run, fork=fork)
+    try:
+        child.start()
+        yield
+        child.join()
+    finally:
+        child.stop()
+        child.join()
 
 
 class _Pickled:

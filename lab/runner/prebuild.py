@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
-from lab.core.children import Child
-from lab.core.model import Cell, Interrupted, LabError
+from lab.core.children import prepare_beside
+from lab.core.model import Cell
 from lab.core.progress import Display
-from lab.core.signals import interrupt_on_signal
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 
@@ -34,19 +33,13 @@ def build_missing(
         return
     log(f"one-time build: {', '.join(needed)}; {format_build_time(sum(needed.values()))}")
     display = display or Display()
-    child = Child(partial(_prepare, provider, display), fork=provider.is_local)
-    try:
-        child.start()
+    with prepare_beside(partial(_prepare, provider, display), fork=provider.is_local):
         for cell in cells:
             with _show_build(display, f"Kubernetes {cell.version}", kubernetes.builds(cell)):
                 kubernetes.prepare(cell, provider.name)
             if with_addons:
                 with _show_build(display, "kube-proxy and CoreDNS", kubernetes.list_addon_builds(cell)):
                     kubernetes.prepare_addons(cell)
-        child.join()
-    finally:
-        child.stop()
-        child.join()
 
 
 def format_build_time(cpu_s: float) -> str:
@@ -65,11 +58,5 @@ def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]
 
 
 def _prepare(provider: Provider, display: Display) -> None:
-    """Prepare the provider in a child process; a signal also stops its subprocesses."""
-    # An error recurs, and is reported, when a node boots.
-    with (
-        suppress(LabError, Interrupted),
-        interrupt_on_signal(),
-        _show_build(display, "node image and kernel", provider.builds()),
-    ):
+    with _show_build(display, "node image and kernel", provider.builds()):
         provider.prepare()

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import os
 import signal
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from lab.core.model import Cell, NodeError
+from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, wait_until
+from lab.nodes.local import image, kernel
+from lab.nodes.local.provider import LocalProvider
 from lab.runner.prebuild import build_missing
 
 CELL = Cell(distro="upstream", version="v1.38.0")
@@ -67,3 +71,19 @@ def test_a_failed_build_stops_the_other(tmp_path):
 def test_nothing_is_printed_if_nothing_needs_building(tmp_path):
     build_missing([CELL], FakeBuilder(tmp_path, ()), FakeBuilder(tmp_path, ()), lambda text: pytest.fail(text))
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize(("engine", "built"), [("user-mode", {"image", "kernel"}), ("kvm", {"image"})])
+def test_without_kvm_the_kernel_does_not_wait_for_the_image(tmp_path, monkeypatch, engine, built):
+    def build(name, *_):
+        (tmp_path / name).write_text("started")
+        for other in built:
+            wait_for(tmp_path / other)
+
+    monkeypatch.setenv("LAB_ACCEL", engine)
+    monkeypatch.setattr(image, "ensure", partial(build, "image"))
+    monkeypatch.setattr(kernel, "ensure", partial(build, "kernel"))
+
+    LocalProvider(tmp_path / "cache", None, NodeOptions(), print).prepare()
+
+    assert {path.name for path in tmp_path.iterdir()} == built

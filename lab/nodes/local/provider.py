@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from lab.core import disks
+from lab.core.children import prepare_beside
 from lab.core.formatting import count
 from lab.core.model import UsageError
 from lab.core.signals import uninterrupted
@@ -151,8 +152,12 @@ class LocalProvider(folders.FolderProvider):
         return builds
 
     def prepare(self) -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
-        image.ensure(self._cache, self._progress, self._artifacts)
+        """See :class:`lab.nodes.contract.Provider`. If KVM may work, the kernel waits for the test of KVM."""
+        ensure_image = partial(image.ensure, self._cache, self._progress, self._artifacts)
+        if self._uses_user_mode() and self._lacks_kernel():
+            with prepare_beside(ensure_image, fork=True):
+                self._ensure_kernel()
+        ensure_image()
         self._warn([self._check_engine()])
         if self._uses_user_mode():
             self._ensure_kernel()
