@@ -18,8 +18,8 @@ nodes() {
 for version in $(echo "${VERSIONS:-v1.34.12,v1.37.1}" | tr ',' ' '); do
     before=$(nodes)
     # shellcheck disable=SC2086  # a list of words
-    "$lab" run --distro k3s ${where:---provider digitalocean} --versions "$version" --stages class,kernel,eviction --quick \
-        --keep always --results "$results" || failed=1
+    "$lab" run --distro k3s ${where:---provider digitalocean} --versions "$version" --quick \
+        --stages class,kernel,quota,cpu,eviction --keep always --results "$results" || failed=1
     node=$(nodes | grep -vxF "${before:-none}" | head -n 1)
     [ -n "$node" ] || { echo "$version: no node was kept" >&2; failed=1; continue; }
     "$lab" ssh "$node" "\$([ \$(id -u) = 0 ] || echo sudo -n) sh /opt/lab/node-scripts/k3s_confirm.sh ${version%+*}+k3s1" || failed=1
