@@ -76,6 +76,8 @@ class Node:
     folder: Path
     facts: Mapping[str, str]
     local_address: str | None = None
+    machine_pid: int | None = None
+    """The leader of the process group of a local node's virtual machine."""
     cpu_s: Callable[[], float | None] = lambda: None
     read_scheduler_times: Callable[[], SchedulerTimes | None] = lambda: None
     set_up: Callable[[], None] = lambda: None

@@ -11,6 +11,8 @@ A period that lacks samples for as long may have been starved, so it is treated 
 
 The kubelet and the container runtime are starved if they wait for half of their time. A pod that its own CPU limit
 throttles is not starved.
+
+While a node is confined to one core, its virtual CPUs wait for each other. Only other work on that core can starve it.
 """
 
 from __future__ import annotations
@@ -39,6 +41,8 @@ MOST_IDLE = 0.1
 """A node whose CPUs are idle for a larger share has room for its pods."""
 LEAST_OTHER_CORES = 0.1
 """Less other work than this does not explain the waits of a local node."""
+MOST_CONFINED_CPUS = 3
+"""A node with more CPUs is never confined to one core."""
 PERIOD_S = 0.1
 """The period of a CPU limit."""
 REACH_S = 5.0
@@ -151,6 +155,7 @@ class _Span:
     ran_s: float = 0.0
     other_s: float = 0.0
     stolen_s: float = 0.0
+    is_confined: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,7 +196,7 @@ class Waits:
         machine = [sample for sample in samples if sample["kind"] == "machine"]
         node = [sample for sample in samples if sample["kind"] == "node"]
         node_pairs = list(itertools.pairwise(node))
-        crowded_pairs = [] if start["asks_for_contention"] else node_pairs
+        crowded_pairs = [] if start["asks_for_contention"] else itertools.pairwise(_select_unconfined(samples))
         pods: dict[str, list[_Span]] = {}
         services = []
         for first, last in crowded_pairs:
@@ -301,6 +306,17 @@ class Waits:
         )
 
 
+def _select_unconfined(samples: Sequence[JSON]) -> list[JSON]:
+    """Return the samples of the node since it was last confined."""
+    selected: list[JSON] = []
+    for sample in samples:
+        if "core" in sample:
+            selected.clear()
+        elif sample["kind"] == "node":
+            selected.append(sample)
+    return selected
+
+
 def _estimate_lead_s(samples: Sequence[JSON]) -> float:
     """Return how far this machine's clock is ahead of the node's.
 
@@ -339,12 +355,23 @@ def _read_machine_span(first: JSON, last: JSON) -> _Span:
     times = subtract_cpu_times(first["stat"], last["stat"])
     ran_s = last["ran_s"] - first["ran_s"]
     waited_s = last["waited_s"] - first["waited_s"]
+    is_confined = "core" in first and "core" in last
+    if is_confined:
+        core_s = subtract_cpu_times(first["core"]["stat"], last["core"]["stat"]).working_s
+        node_s = last["core"]["node_s"] - first["core"]["node_s"]
+        waited_s = min(waited_s, max(0.0, core_s - node_s))
     if times.working_s > 0:
         # If this machine is virtual, the node has lost its share of the steal time.
         waited_s += times.stolen_s * min(1.0, ran_s / times.working_s)
     other_s = times.working_s - (last["own_s"] - first["own_s"])
     return _Span(
-        start_s=first["t"], end_s=last["t"], waited_s=waited_s, ran_s=ran_s, other_s=other_s, stolen_s=times.stolen_s
+        start_s=first["t"],
+        end_s=last["t"],
+        waited_s=waited_s,
+        ran_s=ran_s,
+        other_s=other_s,
+        stolen_s=times.stolen_s,
+        is_confined=is_confined,
     )
 
 

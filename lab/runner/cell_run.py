@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict
 
 from lab.core.model import Cell
 from lab.kubernetes.contract import Cluster
 from lab.runner.bug_report import BugReport
+from lab.runner.confinement import Confinement
 from lab.runner.estimate import describe_conditions, estimate_phases
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -27,6 +29,7 @@ class CellRun:
         self.bug_report = BugReport(cell, [stage.name for stage in stages], plan, lab)
         self.cluster: Cluster | None = None
         """None until Kubernetes is installed."""
+        self.confinement = Confinement(lab.provider.engine(), lab.experiment.node.cpus)
         self.is_kept = False
         self.has_aborted = False
         """Whether an error ended the cell, so that its cluster may not work."""
@@ -45,6 +48,10 @@ class CellRun:
         if self.bug_report.errors:
             return self.plan.keep != "never"
         return self.plan.keep == "always" and "install" in self._durations_s
+
+    def take_turn(self) -> AbstractContextManager[None]:
+        """Wait for a turn on this machine's cores, unless the node has one of its own."""
+        return nullcontext() if self.confinement.cpus else self.lab.turns.take()
 
     def log(self, text: str) -> None:
         """Print a line about this cell that stays on the screen."""

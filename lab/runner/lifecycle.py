@@ -39,7 +39,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
     run = CellRun(cell, stages, plan, lab)
     with _create_and_delete_node(run) as node:
         try:
-            with _save_logs_on_failure(node, run):
+            with _save_logs_on_failure(node, run), _confine(node, run):
                 _finish_boot(node, run)
                 _install_kubernetes(node, run)
                 _start_services(node, run)
@@ -68,10 +68,13 @@ def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
     expires_s = time.time() + _compute_lifetime_s(run)
     provider = run.lab.provider
     try:
+        # Once the nodes boot, no core looks free.
+        run.confinement.reserve()
         with provider.node(run.cell.version, expires_s=expires_s, files=files, keep=lambda: run.is_kept) as node:
             yield node
         run.end_phase("removal")
     finally:
+        run.confinement.release()
         # The record only feeds estimates, so a failure to write it must not replace the result.
         with suppress(OSError):
             run.store_durations()
@@ -140,6 +143,16 @@ def _save_bug_report(node: Node, run: CellRun) -> None:
         run.bug_report.save(node, run.cluster)
     except OSError as error:
         run.log(f"warning: the logs of the failure could not be saved: {explain_os_error(error)}")
+
+
+@contextmanager
+def _confine(node: Node, run: CellRun) -> Iterator[None]:
+    """Start the node on its own core. The search for the cause of a timeout and a kept cluster need all CPUs."""
+    try:
+        run.confinement.confine(node.machine_pid)
+        yield
+    finally:
+        run.confinement.release()
 
 
 def _finish_boot(node: Node, run: CellRun) -> None:

@@ -16,6 +16,7 @@ from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.ssh import SshHost
 from lab.nodes.streams import Stream
 from lab.observe.starvation import LOAD_FILE
+from lab.runner.confinement import Confinement
 from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Stage
@@ -40,12 +41,13 @@ def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
 
 
 @contextmanager
-def watch(stage: Stage, context: StageContext) -> Iterator[None]:
+def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[None]:
     """Monitor the block, and save what was seen. Raise NodeFault after it if a program hung."""
     every_tick: list[Check] = []
     every_sample: list[Check] = []
     with ExitStack() as stack:
         every_sample.append(stack.enter_context(_record_load(stage, context)))
+        every_sample.append(lambda: confinement.release_if_short(context.load))
         if stage.measures_time:
             every_tick.append(stack.enter_context(_record_pauses(context)))
         if explain_hang := _choose_hang_check(context):

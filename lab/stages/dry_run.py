@@ -121,6 +121,7 @@ def tables(dry_runs: Mapping[str, DryRun], labels: Labels) -> list[Table]:
 
 STAGE = Stage(
     name=STAGE_NAME,
+    fits_one_core=True,
     measures_time=False,
     title="Dry runs: what the API server makes of each pod",
     version=1,

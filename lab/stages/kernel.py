@@ -199,6 +199,7 @@ def estimate_seconds(experiment: Experiment, options: Options) -> float:
 
 STAGE: Stage[NodeSnapshot] = Stage(
     name="kernel",
+    fits_one_core=True,
     measures_time=False,
     title="Kernel numbers: weights, limits and OOM values",
     version=1,

@@ -151,6 +151,7 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
 
 STAGE: Stage[NodeSnapshot] = Stage(
     name="class",
+    fits_one_core=True,
     measures_time=False,
     title="QoS class: spec.resources, status and cgroup path",
     version=1,

@@ -337,6 +337,7 @@ def _count_free_places(raw: Raw) -> Iterator[Fraction]:
 
 STAGE = Stage(
     name="quota",
+    fits_one_core=True,
     measures_time=False,
     title="Admission by ResourceQuotas",
     version=1,

@@ -80,7 +80,7 @@ def patch_lab(assign):
     assign(provider, "_detect_engine", lambda host: "kvm")
     assign(provider, "_set_up", lambda host, files: None)
     assign(K3s, "install", install)
-    assign(monitor, "watch", lambda stage, context: nullcontext())
+    assign(monitor, "watch", lambda stage, context, confinement: nullcontext())
     assign(attempt, "_collect_and_check", collect)
 
 

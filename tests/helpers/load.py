@@ -23,6 +23,17 @@ def sample_machine(start_s, end_s, is_busy=lambda time_s: True):
     return records
 
 
+def sample_confined(seconds, *, ran, other):
+    """A node and other work use these shares of its core. Two more threads of the node always wait."""
+    records = []
+    for second in range(seconds + 1):
+        ran_s = ran * second
+        stat = f"cpu {round(100 * (ran + other) * second)} 0 0 0 0 0 0 0"
+        counters = {"ran_s": ran_s, "waited_s": 2 * second, "own_s": ran_s, "core": {"stat": stat, "node_s": ran_s}}
+        records.append({"kind": "machine", "t": second, "stat": stat, **counters})
+    return records
+
+
 def sample_idle_node(times):
     """Return samples of a node in which nothing waits."""
     counters = {"kind": "node", "cpus": 1, "services_usec": 0, "pods": {}}

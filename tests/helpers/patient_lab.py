@@ -13,6 +13,7 @@ from lab.cli.main import start
 from lab.kubernetes import contract, services, upstream
 from lab.nodes.local import provider
 from lab.observe import starvation
+from lab.runner import confinement
 from lab.stages import qos_class
 from lab.stages.common import context, startup
 from lab.stages.eviction import hog
@@ -42,4 +43,6 @@ if __name__ == "__main__":
         # An eviction took up to a minute.
         hog.press = partial(press_longer, hog.press, slowdown)
     starvation.LEAST_WAIT_S = math.inf
+    # Other tests keep every core busy.
+    confinement.MOST_OTHER_WORK = math.inf
     start()

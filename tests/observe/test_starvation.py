@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from lab.core.model import ParseError
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
-from tests.helpers.load import format_load, sample_idle_node, sample_machine
+from tests.helpers.load import format_load, sample_confined, sample_idle_node, sample_machine
 from tests.helpers.selection import scale_examples
 
 
@@ -80,6 +80,17 @@ def test_contention_that_the_experiment_asks_for_excuses_no_busy_machine():
 
     assert find_cause(crowded, asks_for_contention=True) is None
     assert find_cause(crowded + sample_machine(0, 30), asks_for_contention=True) is Bottleneck.MACHINE
+
+
+@pytest.mark.parametrize(("other", "cause"), [(0, None), (0.5, None), (0.7, Bottleneck.MACHINE)])
+def test_only_other_work_on_its_core_starves_a_confined_node(other, cause):
+    records = sample_confined(30, ran=1 - other, other=other) + sample_node(waited=0.9, services=0.9)
+    assert find_cause(sorted(records, key=lambda record: record["t"])) is cause
+
+
+def test_a_node_that_has_left_its_core_can_be_crowded():
+    records = sample_confined(5, ran=1, other=0) + sample_node(services=0.9)
+    assert find_cause(sorted(records, key=lambda record: record["t"])) is Bottleneck.SERVICES
 
 
 def test_a_kernel_without_pressure_counters_is_read():

@@ -14,6 +14,7 @@ from lab.kubernetes.upstream import Installation
 from lab.nodes.ssh import SshHost
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
+from lab.runner.confinement import Confinement
 from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
 from lab.stages.common import load_log
@@ -50,7 +51,7 @@ def test_an_error_of_a_check_is_reported_as_that_and_not_as_a_pause(monkeypatch,
     else:
         context.cluster.has_stopped_process = fail
 
-    with monitor.watch(by_name["steps"], context):
+    with monitor.watch(by_name["steps"], context, Confinement(None, 2)):
         assert has_gone_on.wait(60)
 
     assert context.problems == ["the lab's monitor failed (KeyError: 'etcd'): measure again"]
@@ -75,7 +76,7 @@ def test_a_sampler_that_never_prints_leaves_a_gap(monkeypatch):
     context = build_context()
     context.host = Mock(SshHost)
 
-    with monitor.watch(by_name["steps"], context):
+    with monitor.watch(by_name["steps"], context, Confinement(None, 2)):
         pass
 
     name, text = context.save.call_args.args

@@ -8,7 +8,7 @@ import functools
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from pathlib import Path
 from typing import Any
 
@@ -153,13 +153,41 @@ class SchedulerClock:
 def _read_threads_ns(leader: int) -> dict[str, tuple[int, int]]:
     """Return how long each thread of a process group has run, and waited on a run queue, which psutil lacks."""
     threads_ns = {}
+    for thread in _list_threads(leader):
+        # The thread may have exited.
+        with contextlib.suppress(OSError):
+            ran_ns, waited_ns, _ = (thread / "schedstat").read_bytes().split()
+            threads_ns[thread.name] = int(ran_ns), int(waited_ns)
+    return threads_ns
+
+
+def schedule_group(leader: int, cpus: Set[int], policy: int) -> None:
+    """Set the CPUs and the scheduling policy of every thread in a process group. Raise OSError if that is refused."""
+    changed: set[int] = set()
+    while True:
+        count = len(changed)
+        for thread in _list_threads(leader):
+            thread_id = int(thread.name)
+            with contextlib.suppress(ProcessLookupError):
+                if os.sched_getaffinity(thread_id) != cpus:
+                    os.sched_setaffinity(thread_id, cpus)
+                    changed.add(thread_id)
+                if os.sched_getscheduler(thread_id) != policy:
+                    os.sched_setscheduler(thread_id, policy, os.sched_param(0))
+                    changed.add(thread_id)
+        # A thread may have started another one before it was changed.
+        if len(changed) == count:
+            return
+
+
+def _list_threads(leader: int) -> list[Path]:
+    """Return the folder in /proc of each thread in a process group."""
+    threads: list[Path] = []
     for pid in list_group(leader):
         # The process may have exited.
         with contextlib.suppress(OSError):
-            for task in Path(f"/proc/{pid}/task").iterdir():
-                ran_ns, waited_ns, _ = (task / "schedstat").read_bytes().split()
-                threads_ns[task.name] = int(ran_ns), int(waited_ns)
-    return threads_ns
+            threads += Path(f"/proc/{pid}/task").iterdir()
+    return threads
 
 
 def list_group(leader: int) -> list[int]:

@@ -263,6 +263,7 @@ class LocalProvider(folders.FolderProvider):
             folder=folder,
             facts=self._build_facts(engine, disk),
             local_address=network.LOCAL_ADDRESS,
+            machine_pid=running[0].pid,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             read_scheduler_times=processes.SchedulerClock(running[0].pid).read,
             set_up=partial(_add_swap, host, options.swap_mib),

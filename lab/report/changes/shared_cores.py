@@ -3,6 +3,8 @@
 For example, an eviction took 43 s on one version and 22 s on another. The load samples of the slower attempt show that
 other work, such as a second node, cost it up to 27 s in a period of that length. Alone, it may have taken 16 s, so the
 difference is no change between the versions. One from 43 s to 5 s is.
+
+Confinement to one core also changes times. It can make a node twice as fast, or as much slower as the node has CPUs.
 """
 
 from __future__ import annotations
@@ -11,11 +13,12 @@ import bisect
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from statistics import median
 
 from lab.core.formatting import count
 from lab.core.model import ParseError
-from lab.observe.starvation import Waits
+from lab.observe.starvation import LOAD_FILE, MOST_CONFINED_CPUS, Waits
 from lab.report.changes.wording import join_names
 from lab.report.diff.quantities import Quantity, classify_change
 from lab.report.reruns import plan_reruns
@@ -47,6 +50,9 @@ def can_explain(
         return False
     faster = times[1 - slower]
     alone = _estimate_alone(times[slower], attempt)
+    states = {state for side in attempts if side for state in _list_confinement_states(side)}
+    if len(states) > 1:
+        alone = [time_s / MOST_CONFINED_CPUS for time_s in alone]
     if alone == list(times[slower]):
         return False
     return median(alone) <= median(faster) or classify_change(alone, faster, rule) != "changed"
@@ -60,12 +66,27 @@ def _estimate_alone(times: Sequence[float], attempt: Reading) -> list[float]:
     return [time_s / nodes for time_s in times]
 
 
-def _read_losses(attempt: Reading) -> list[Loss]:
-    """A node also waits for its own processes, so it has lost no more than other work has used."""
-    waits = Waits()
+def _read_waits(attempt: Reading) -> Waits:
+    return _parse_waits(attempt.raw().get(LOAD_FILE, ""))
+
+
+@lru_cache(maxsize=2)
+def _parse_waits(samples: str) -> Waits:
+    """A diff asks about the same two attempts for each of their times."""
     # The verdicts have reported damaged samples.
     with suppress(ParseError):
-        waits = Waits.from_raw(attempt.raw())
+        return Waits.from_raw({LOAD_FILE: samples})
+    return Waits()
+
+
+def _list_confinement_states(attempt: Reading) -> set[bool]:
+    """Return whether the node was confined. One that left its core during the attempt has both states."""
+    return {span.is_confined for span in _read_waits(attempt).machine} or {False}
+
+
+def _read_losses(attempt: Reading) -> list[Loss]:
+    """A node also waits for its own processes, so it has lost no more than other work has used."""
+    waits = _read_waits(attempt)
     losses = []
     for span in (*waits.machine, *waits.hypervisor):
         seconds = span.end_s - span.start_s
@@ -108,8 +129,8 @@ def describe(quantities: Sequence[Quantity]) -> str:
     differences = count(len(quantities), "difference")
     names = join_names([quantity.subject for quantity in quantities], MAX_NAMES)
     return (
-        f"Not counted as a change: {differences} in time ({names}) that other nodes or work on the same cores can "
-        "explain. To measure each version alone, run this on an idle machine:"
+        f"Not counted as a change: {differences} in time ({names}) that shared cores, or a node's confinement to "
+        "one core, can explain. To measure each version alone, run this on an idle machine:"
     )
 
 

@@ -102,6 +102,8 @@ class Stage(Generic[ObservationT]):
     quiet: bool = False
     max_other_cores: float = MAX_OTHER_WORK
     """The cores that other work may use while a ``quiet`` stage measures."""
+    fits_one_core: bool = False
+    """Whether its node may be confined to one core of this machine, unless its pods are meant to compete."""
     measures_time: bool = True
     """Whether a pause of the run invalidates an attempt."""
     checkpoint: str = ""

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.core.model import JSON
-from lab.nodes.contract import Node
+from lab.nodes.contract import Node, SchedulerTimes
 from lab.nodes.local import load
 from lab.observe.starvation import Starvation, Waits
 
@@ -23,7 +23,8 @@ Listener = Callable[[Sequence[JSON]], None]
 class LoadLog:
     """``snapshots`` are those of this machine. ``read_node_lines`` returns new output of node-scripts/cpu_waits.py.
 
-    If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones.
+    If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones. ``get_own_core`` returns the
+    CPU to which the node is confined at the moment, if any.
     """
 
     def __init__(
@@ -33,11 +34,13 @@ class LoadLog:
         *,
         asks_for_contention: bool = False,
         spare_cpus: Collection[int] = (),
+        get_own_core: Callable[[], Collection[int]] = tuple,
     ) -> None:
         self.snapshots: list[JSON] = []
         self.read_node_lines: Callable[[], Sequence[str]] = list
         self._node = node
         self._spare_cpus = spare_cpus
+        self._get_own_core = get_own_core
         self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
         self._silent_s = 0.0
@@ -102,6 +105,14 @@ class LoadLog:
         now_s = max(times) + silent_s
         return waits.find(max(min(times), now_s - RECENT_S), now_s)
 
+    def add_up_recent(self, seconds: float) -> SchedulerTimes:
+        """Return how long a local node has run and waited, from the samples that enclose the last seconds."""
+        with self._lock:
+            since_s = self.snapshots[-1]["wall"] - seconds
+            records = [record for record in self._records if record["kind"] != "node"]
+        spans = [span for span in Waits.from_records(records).machine if span.end_s > since_s]
+        return SchedulerTimes(sum(span.ran_s for span in spans), sum(span.waited_s for span in spans))
+
     def _take_snapshot(self) -> JSON:
         node = self._node
         if node is None:
@@ -125,13 +136,14 @@ class LoadLog:
         if times is None:
             return
         own_s = (snapshot["node_s"] or 0) + sum(snapshot["control_plane_s"].values()) + snapshot["lab_s"]
-        self._records.append(
-            {
-                "kind": "machine",
-                "t": round(snapshot["wall"], 3),
-                "stat": snapshot["stat"],
-                "ran_s": round(times.ran_s, 3),
-                "waited_s": round(times.waited_s, 3),
-                "own_s": round(own_s, 2),
-            }
-        )
+        record = {
+            "kind": "machine",
+            "t": round(snapshot["wall"], 3),
+            "stat": snapshot["stat"],
+            "ran_s": round(times.ran_s, 3),
+            "waited_s": round(times.waited_s, 3),
+            "own_s": round(own_s, 2),
+        }
+        if cpus := self._get_own_core():
+            record["core"] = {"stat": load.read_cpu_times(cpus), "node_s": round(snapshot["node_s"], 2)}
+        self._records.append(record)

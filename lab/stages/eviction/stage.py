@@ -310,6 +310,7 @@ def _declare_use(stage: str) -> PodUse:
 
 STAGE = Stage(
     name="eviction",
+    fits_one_core=True,
     title="Eviction order under memory pressure",
     version=3,
     scripts=("labnode.py", "working_set.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),

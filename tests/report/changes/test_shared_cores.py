@@ -15,6 +15,7 @@ from lab.report.diff import text as diff_text
 from lab.report.diff.side_names import load_sides
 from lab.results.reading import Reading
 from tests.conftest import ROOT
+from tests.helpers.load import format_load, sample_confined, sample_machine
 from tests.report.changes.test_reference import read_diff, run_diff
 
 SHARED = "v1.37.1"
@@ -84,6 +85,30 @@ def test_without_load_samples_the_schedule_decides(monkeypatch, nodes, change):
         Reading, "raw", lambda reading: {name: text for name, text in read_raw(reading).items() if name != "load.jsonl"}
     )
     assert get_change(compare(".", EVICTION, [40, 44], [20, 22], eviction=attempt), EVICTION) == change
+
+
+@pytest.mark.parametrize(
+    ("confined", "times", "change"),
+    [
+        ([SHARED], [14, 15], "shared_cores"),
+        ([SHARED], [30, 31], "shared_cores"),
+        ([SHARED], [4, 5], "changed"),
+        ([SHARED, ALONE], [14, 15], "changed"),
+        ([], [14, 15], "changed"),
+    ],
+)
+def test_the_confinement_of_one_side_is_no_change(monkeypatch, confined, times, change):
+    load(".")
+    read_raw = Reading.raw
+
+    def read_with_idle_machine(reading):
+        samples = sample_machine(0, 60, lambda time_s: False)
+        if reading.cell.version in confined:
+            samples = sample_confined(60, ran=0.5, other=0)
+        return {**read_raw(reading), "load.jsonl": format_load(samples)}
+
+    monkeypatch.setattr(Reading, "raw", read_with_idle_machine)
+    assert get_change(compare(".", EVICTION, times, [20, 22]), EVICTION) == change
 
 
 def test_another_grace_period_is_listed_on_shared_cores():

@@ -1,0 +1,101 @@
+"""Confine a User-Mode Linux node to one core while its pods need no more.
+
+Every system call in such a node is a hand-over between two processes of this machine. On one CPU, that needs no wake-up
+of another CPU. With SCHED_BATCH, the woken process does not preempt its partner, which is about to sleep anyway.
+
+Only the virtual machine is confined. The control plane and the lab keep all their CPUs.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+import time
+from contextlib import suppress
+
+from lab.nodes.local import load, processes
+from lab.observe.cpu_times import subtract_cpu_times
+from lab.observe.starvation import MOST_CONFINED_CPUS
+from lab.runner.cores import Cpus, list_cores
+from lab.stages.common.load_log import LoadLog
+
+logger = logging.getLogger(__name__)
+
+RESERVATION = "\0node-lab-core-{}"
+"""An abstract socket. Runs with another cache or user see it too, and it ends with its process."""
+SAMPLE_S = 0.25
+MOST_OTHER_WORK = 0.4
+"""The share of a core that other work may take. Beyond that, it costs more than confinement saves."""
+OTHER_WORK_S = 5.0
+FULL_SHARE = 0.8
+FULL_S = 60.0
+"""A node that fills its core for this long needs more. A wait for its pods times out much later."""
+
+
+class Confinement:
+    """The core of one node. ``cpus`` has the CPU of that core on which the node runs, and is otherwise empty."""
+
+    def __init__(self, engine: str | None, vcpus: int) -> None:
+        self.cpus = Cpus()
+        self._is_possible = engine == "user-mode" and vcpus <= MOST_CONFINED_CPUS
+        self._reservation: socket.socket | None = None
+        self._machine_pid: int | None = None
+
+    def reserve(self) -> None:
+        """Take the least busy core that no other node has, if it is free."""
+        if self._reservation or not self._is_possible:
+            return
+        for cpu in _list_free_cpus():
+            with suppress(OSError), socket.socket(socket.AF_UNIX) as reservation:
+                reservation.bind(RESERVATION.format(cpu))
+                self._reservation = reservation.dup()
+                self.cpus = Cpus({cpu})
+                return
+
+    def confine(self, machine_pid: int | None) -> None:
+        """Move the process group of a virtual machine to the reserved core, if this machine permits that."""
+        if not self.cpus or machine_pid is None:
+            return
+        try:
+            # Another policy is the user's choice.
+            if os.sched_getscheduler(0) in (os.SCHED_OTHER, os.SCHED_BATCH):
+                self._machine_pid = machine_pid
+                processes.schedule_group(machine_pid, self.cpus, os.SCHED_BATCH)
+                return
+        except OSError as error:
+            logger.info("the node is not confined to one core: %s", error)
+        self._is_possible = False
+        self.release()
+
+    def release_if_short(self, log: LoadLog) -> None:
+        """Release a node that loses time to other work on its core, or that needs more than one core."""
+        if not self.cpus:
+            return
+        lost_s = log.add_up_recent(OTHER_WORK_S).waited_s
+        times = log.add_up_recent(FULL_S)
+        if lost_s > MOST_OTHER_WORK * OTHER_WORK_S or times.ran_s + times.waited_s > FULL_SHARE * FULL_S:
+            self.release()
+
+    def release(self) -> None:
+        """Give every thread of the node the CPUs and the policy of this process, and free the core."""
+        if self._machine_pid is not None:
+            processes.schedule_group(self._machine_pid, os.sched_getaffinity(0), os.sched_getscheduler(0))
+            self._machine_pid = None
+        if self._reservation:
+            self._reservation.close()
+            self._reservation = None
+        self.cpus = Cpus()
+
+
+def _list_free_cpus() -> list[int]:
+    """Watch this machine briefly, and return one CPU of each free core, the least busy first."""
+    started_s = time.monotonic()
+    before = {core: load.read_cpu_times(core) for core in list_cores()}
+    time.sleep(SAMPLE_S)
+    working_s = {}
+    for core, times in before.items():
+        working_s[min(core)] = subtract_cpu_times(times, load.read_cpu_times(core)).working_s
+    most_s = MOST_OTHER_WORK * (time.monotonic() - started_s)
+    free = [cpu for cpu in working_s if working_s[cpu] <= most_s]
+    return sorted(free, key=lambda cpu: working_s[cpu])
