@@ -19,6 +19,7 @@ from lab.experiment.loading import assemble_experiment, read_experiment
 from lab.nodes.contract import NodeOptions
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
+from lab.runner.confinement import Confinement
 from lab.runner.plan import Plan, new_run_id
 from lab.runner.validation import validate_settings
 from lab.stages import by_name
@@ -26,11 +27,14 @@ from lab.stages.common.contract import Options
 from tests.conftest import NEWEST
 from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_pod_spec
 from tests.e2e.plain_cluster import collect_outcomes
+from tests.helpers.own_core import confine
 
 pytestmark = pytest.mark.scenario
 
 SEED = int(os.environ.get("LAB_TEST_SEED", "1"))
 FOLDERS = generate(SEED, 30)
+IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 7, 19, 20, 10)]
+"""One folder for each theme, in the order of the themes. They also have every layout."""
 STAGES = ("class", "kernel", "quota")
 CELL = Cell(distro="upstream", version=NEWEST)
 PLAN = Plan(
@@ -130,6 +134,8 @@ def measure(lab, cluster):
     """Return the verdicts by claim, and clear the lab's namespaces for the next folder."""
     run = CellRun(CELL, PLAN.stages, PLAN, lab)
     run.cluster = cluster
+    # The node keeps the core that its fixture has reserved.
+    run.confinement = Confinement(None, 2)
     readings = [store_attempt(stage, run) for stage in PLAN.stages]
     for namespace in ("lab", "lab-quota"):
         kinds = "pods,limitranges,resourcequotas"
@@ -142,58 +148,79 @@ def select_first_namespace(folder):
     return [workload for workload in folder.workloads if folder.get_namespace(workload) == namespace]
 
 
-@pytest.fixture
-def load_lab(cache, artifacts, monkeypatch):
-    monkeypatch.setenv("LAB_CACHE", str(cache))
-    return lambda experiment: make_lab(experiment, "local", NodeOptions(), None, artifacts)
+@pytest.fixture(scope="module")
+def load_lab(cache, artifacts):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LAB_CACHE", str(cache))
+        yield lambda experiment: make_lab(experiment, "local", NodeOptions(), None, artifacts)
 
 
-@pytest.fixture
-def cluster(load_lab, tmp_path):
+@pytest.fixture(scope="module")
+def cluster(load_lab, tmp_path_factory):
     """A cluster with all default controllers."""
-    lab = load_lab(assemble_experiment(tmp_path, {}, {}))
+    lab = load_lab(assemble_experiment(tmp_path_factory.mktemp("empty"), {}, {}))
     files = lab.kubernetes.prepare(CELL, "local")
-    with lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
+    with (
+        lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
+        confine(node.machine_pid),
+    ):
         node.set_up()
         installed = lab.kubernetes.install(node, CELL)
         installed.extend(with_services=False, is_for_work=False)
         yield installed.read_again()
 
 
-def test_each_value_is_that_of_a_plain_cluster_or_its_difference_is_declared(cluster, load_lab, tmp_path):
-    outcomes = collect_outcomes(cluster, FOLDERS)
-    compared = []
-    faults = []
+@pytest.fixture(scope="module")
+def outcomes(cluster, request, tests_by_file):
+    """Those of the folders that the selected tests need, which plain kubectl runs in batches."""
+    needed = []
+    for item in tests_by_file[request.path]:
+        needed += item.callspec.params.get("folders") or [item.callspec.params["folder"]]
+    return collect_outcomes(cluster, [folder for folder in FOLDERS if folder in needed])
 
-    def compare(folder, workloads):
-        """Return the plan's refusal, if any."""
+
+@pytest.fixture(scope="module")
+def compare(cluster, outcomes, load_lab, tmp_path_factory):
+    """A function that returns the judged comparisons of a folder. It measures each folder once."""
+    root = tmp_path_factory.mktemp("folders")
+    compared = {}
+
+    def plan(folder, workloads):
         comparisons = list_comparisons(folder, workloads, outcomes)
-        write_folder(tmp_path / folder.name, folder, workloads, comparisons)
+        write_folder(root / folder.name, folder, workloads, comparisons)
+        lab = load_lab(read_experiment(root / folder.name))
+        validate_settings(PLAN, lab)
+        return lab, comparisons
+
+    def compare_folder(folder):
+        if folder.name in compared:
+            return compared[folder.name]
+        print(f"LAB_TEST_SEED={SEED}: {root / folder.name}")
         try:
-            lab = load_lab(read_experiment(tmp_path / folder.name))
-            validate_settings(PLAN, lab)
-        except UsageError as error:
-            print(f"{folder.name}: {error}")
-            return str(error)
+            lab, comparisons = plan(folder, folder.workloads)
+        except UsageError:
+            # Follow the advice of the refusal. The pods of one namespace must not be refused.
+            lab, comparisons = plan(folder, select_first_namespace(folder))
         judgements = measure(lab, cluster)
-        judged = [replace(comparison, judgement=judgements[name]) for name, comparison in comparisons.items()]
-        compared.extend(judged)
-        differences = [comparison.describe() for comparison in judged if comparison.result == "different"]
-        faults.extend(differences)
-        print(f"{folder.name}: {Counter(comparison.result for comparison in judged)}", *differences, sep="\n  ")
-        return ""
+        compared[folder.name] = [replace(entry, judgement=judgements[name]) for name, entry in comparisons.items()]
+        return compared[folder.name]
 
-    for folder in FOLDERS:
-        refusal = compare(folder, folder.workloads)
-        if refusal and len(folder.list_namespaces(*KINDS)) > 1:
-            # Follow the advice of the refusal.
-            refusal = compare(folder, select_first_namespace(folder))
-        if refusal:
-            faults.append(f"{folder.name} is refused with the pods of one namespace: {refusal}")
+    return compare_folder
 
+
+@pytest.mark.parametrize(
+    "folder",
+    [pytest.param(folder, id=folder.name, marks=() if folder in IN_CI else pytest.mark.e2e) for folder in FOLDERS],
+)
+def test_each_value_is_that_of_a_plain_cluster_or_its_difference_is_declared(compare, folder):
+    assert [comparison.describe() for comparison in compare(folder) if comparison.result == "different"] == []
+
+
+@pytest.mark.parametrize("folders", [IN_CI, pytest.param(FOLDERS, marks=pytest.mark.e2e)], ids=["ci", "all"])
+def test_the_folders_reach_every_case(compare, folders):
+    compared = [comparison for folder in folders for comparison in compare(folder)]
     results = Counter(comparison.result for comparison in compared)
     print(results)
-    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}, in {tmp_path}:", *faults])
     reached = set().union(*(comparison.list_cases() for comparison in compared if comparison.result == "equal"))
     assert REQUIRED_CASES - reached == set()
     assert {comparison.stage for comparison in compared if comparison.result == "rejected"} == set(STAGES)
