@@ -30,7 +30,7 @@ AREAS = {
         {
             **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "earlier", "stored")},
             "lab.results.reading": ["*"],
-            "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
+            "lab.core.model": ["Stampǁ*", "Environmentǁ*", "_is_same_input", "canonical_json", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
             "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["assess_*", "list_reusable", "find_current"],

@@ -351,12 +351,14 @@ class Stamp:
     def difference(self, other: Stamp) -> list[str]:
         """Return the sorted names of the inputs that differ."""
         names = set(self.inputs) | set(other.inputs)
-        return sorted(name for name in names if _canonical(self.inputs, name) != _canonical(other.inputs, name))
+        return sorted(name for name in names if not _is_same_input(name, self.inputs, other.inputs))
 
 
-def _canonical(inputs: Mapping[str, Any], name: str) -> str | None:
-    """Serialize an input, so that 1, 1.0 and true differ as they do in the digest."""
-    return canonical_json(inputs[name]) if name in inputs else None
+def _is_same_input(name: str, first: Mapping[str, Any], second: Mapping[str, Any]) -> bool:
+    """As in the digest, 1, 1.0 and true differ. Most inputs are equal hashes, which need no serialization."""
+    if name not in first or name not in second:
+        return False
+    return repr(first[name]) == repr(second[name]) or canonical_json(first[name]) == canonical_json(second[name])
 
 
 def canonical_json(value: Any) -> str:
