@@ -19,6 +19,7 @@ from lab.core.formatting import group_pairs
 from lab.kubernetes import download
 from lab.kubernetes.releases import KNOWN
 from lab.observe import starvation
+from lab.runner import confinement
 from tests.helpers import reaper, selection
 from tests.helpers.engines import Engine, select_qemu
 from tests.helpers.waiting import Waiting
@@ -37,7 +38,10 @@ WORKER_BYTES = 2 << 30
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
 
-# As in the `lab` command. The collected tests stay alive too.
+# A third of each start of helm or kubectl would go into collecting garbage.
+os.environ["GOGC"] = "800"
+
+# As in the `lab` command.
 gc.set_threshold(GC_THRESHOLD)
 
 # A failed download is retried twice, without a pause.
@@ -107,6 +111,8 @@ def pytest_collection_finish(session):
         for item in group:
             item.add_marker(pytest.mark.xdist_group(str(number)))
     session.items[:] = [item for group in groups for item in group]
+    # The collected tests stay alive, so no search for garbage needs to visit them.
+    gc.freeze()
 
 
 @pytest.fixture(scope="session")
@@ -161,6 +167,7 @@ def ignore_starvation(request, monkeypatch):
     """Do for a test on a real node what tests/helpers/patient_lab.py does for a subprocess."""
     if request.node.get_closest_marker("node") and not request.node.get_closest_marker("e2e"):
         monkeypatch.setattr(starvation, "LEAST_WAIT_S", math.inf)
+        monkeypatch.setattr(confinement, "MOST_OTHER_WORK", math.inf)
 
 
 @pytest.fixture(autouse=True)

@@ -11,6 +11,7 @@ from lab.kubernetes import Kubernetes
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local.provider import LocalProvider
 from tests.conftest import ROOT
+from tests.helpers.own_core import confine
 
 PATIENCE_S = 300
 """The time limit of a wait on a real node. Only a failing test reaches it, even on a busy machine."""
@@ -39,7 +40,10 @@ def node_with(cache, artifacts):
 
     @contextmanager
     def boot(files):
-        with provider.node("kubernetes", expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
+        with (
+            provider.node("kubernetes", expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
+            confine(node.machine_pid),
+        ):
             yield node
 
     return boot

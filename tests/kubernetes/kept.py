@@ -14,6 +14,7 @@ from lab.kubernetes.releases import KNOWN
 from lab.nodes.host import Deadline, wait_until
 from tests.conftest import ARTIFACTS, NEWEST, NO_BINARIES, USER_CACHE
 from tests.helpers.engines import Engine
+from tests.helpers.own_core import confine, find_machine, list_schedules, read_schedule
 from tests.kubernetes.conftest import PATIENCE_S
 
 IMAGE = "lab.local/busybox:1"
@@ -106,7 +107,10 @@ def keep_cluster(engine, cache, artifacts, *args):
         kubeconfig = re.search(r"KUBECONFIG=(\S+)", result.stdout)[1]
         cluster = KeptCluster(" ".join(result.stdout.split()), result.returncode, node[1], kubeconfig, cache, engine)
         cluster.run_on_node("nft -f -", stdin=FENCE)
-        yield cluster
+        machine = find_machine(cache / "nodes" / cluster.node)
+        assert list_schedules(machine) == {read_schedule()}, "a kept cluster has all CPUs"
+        with confine(machine):
+            yield cluster
     finally:
         run_lab(engine, cache, "down", node[1])
 

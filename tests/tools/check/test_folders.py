@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from lab.cli.main import main
 from lab.kubernetes import api_server
 from lab.kubernetes.releases import Releases
+from lab.tools.check.servers import _discover
 from tests.conftest import NEWEST, require_version
 from tests.helpers.captures import ROOT
 from tests.tools.check.samples import (
@@ -538,7 +539,9 @@ def read_folder(name):
 def servers(cache, artifacts):
     require_version(OLD)
     releases = Releases(cache=cache, artifacts=artifacts, progress=print)
-    with ExitStack() as stack:
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        # A real check also sees what a new server serves.
+        patch.setattr("lab.tools.check.servers._discover", functools.cache(_discover))
 
         @functools.cache
         def get_server(cell, start=api_server.start):
@@ -673,7 +676,6 @@ def test_the_document_has_the_causes_and_nothing_of_a_secret(check):
 
 
 def test_a_definition_that_is_never_served_leaves_its_resources_unjudged(check):
-    """This test is the last, because the server goes on listing that API version."""
     approved = "io, annotations: {api-approved.kubernetes.io: unapproved}}"
     definition = write_definition("storage.k8s.io", "v9").replace("io}", approved, 1)
     code, output, _ = check({"a.yaml": join(definition, gauge("storage.k8s.io", "v9"))}, f". {ONE}")

@@ -390,6 +390,7 @@ def test_the_wait_is_announced_once_and_ends_at_the_limit(monkeypatch):
 
 def test_the_wait_sees_the_starvation_that_the_answer_will(monkeypatch):
     """Otherwise, it would stop at a kill that the answer then excuses."""
+    monkeypatch.setattr(extension, "LIMIT_S", 20)
     assert extend(monkeypatch, lambda seconds: find_pod("probe-5")) == (0, [])
     seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("probe-5"), load=starve(WATCH, END_S)[LOAD_FILE])
     assert seconds == extension.LIMIT_S
