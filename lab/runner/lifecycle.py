@@ -197,6 +197,8 @@ def _explain_missing_services(node: Node, run: CellRun) -> str:
 def _import_images(node: Node, run: CellRun) -> None:
     images = run.lab.fetch_all_images(run.plan)
     if images:
+        # Unpacking is computation, which gains from more cores.
+        run.confinement.release()
         run.show_status("install", "importing images")
         import_images(node.host, images)
 
