@@ -88,9 +88,9 @@ def pytest_sessionstart(session):
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers():
-    """Return a worker for each core and one that waits for a node, as far as they fit in the available memory."""
+    """Return two workers for each core, because many tests wait, as far as they fit in the available memory."""
     fitting = psutil.virtual_memory().available // WORKER_BYTES
-    return max(1, min(fitting, CORES + 1, MOST_WORKERS))
+    return max(1, min(fitting, 2 * CORES, MOST_WORKERS))
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -1,4 +1,4 @@
-"""The disk of a mock droplet. `python -m tests.e2e.cloud_image CACHE` builds it in advance."""
+"""The disk of a mock droplet. `python -m tests.e2e.cloud_image CACHE` builds it and a local node in advance."""
 
 import shutil
 import sys
@@ -7,7 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.core.children import prepare_beside
+from lab.nodes.contract import NodeOptions
 from lab.nodes.local import image
+from lab.nodes.local.provider import LocalProvider
 
 ENABLE_CLOUD_INIT = """
 systemctl enable cloud-init-main cloud-init-local cloud-init-network cloud-config cloud-final
@@ -29,4 +32,6 @@ def build_cloud_image(cache: Path) -> image.NodeImage:
 
 
 if __name__ == "__main__":
-    build_cloud_image(Path(sys.argv[1]))
+    cache = Path(sys.argv[1])
+    with prepare_beside(lambda: build_cloud_image(cache), fork=True):
+        LocalProvider(cache, None, NodeOptions(), print).prepare()

@@ -66,6 +66,7 @@ class BootingCloud(Cloud):
         self.linux = linux
         self.releases = releases
         self.vendor_data = VENDOR_DATA
+        self.on_boot = lambda machine_pid: None
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}
@@ -106,4 +107,5 @@ class BootingCloud(Cloud):
         with (folder / "seed.tar").open("wb") as seed:
             pack(seed, texts, binaries)
         options = NodeOptions(vcpus=droplet["vcpus"], memory_mib=droplet["memory"])
-        local.start_user_mode(folder, self.disk, port, options, self.linux)
+        machine, _ = local.start_user_mode(folder, self.disk, port, options, self.linux)
+        self.on_boot(machine.pid)

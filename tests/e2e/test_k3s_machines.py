@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import time
+from contextlib import ExitStack
 
 import pytest
 
@@ -20,6 +21,7 @@ from tests.conftest import ROOT, require_version
 from tests.e2e.cloud_image import build_cloud_image
 from tests.e2e.fake_control_plane import ControlPlane
 from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, publish_fake_k3s
+from tests.helpers.own_core import confine
 from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
 from tests.tools.check.samples import GAUGES
@@ -116,7 +118,9 @@ def account(cache, artifacts, releases, tmp_path, monkeypatch):
 def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps_filling(account, run):
     account.vendor_data += FILL_CACHE_EVERY_MINUTE
     flags = "--quick", "--stages", ",".join(FIVE_STAGES), "--allow-from", "127.0.0.1", "--max-cost", "1"
-    readings = run("--versions", FIXED, *flags, code=(0, 3))
+    with ExitStack() as stack:
+        account.on_boot = lambda machine_pid: stack.enter_context(confine(machine_pid))
+        readings = run("--versions", FIXED, *flags, code=(0, 3))
 
     assert {reading.stage for reading in readings} == FIVE_STAGES
     verdicts = collect_verdicts(readings, FIXED)
