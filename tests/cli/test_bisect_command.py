@@ -25,6 +25,7 @@ def bisect(experiment, node, tmp_path):
     return ["bisect", ".", RELEASES[0], RELEASES[-1], "--artifacts", str(tmp_path / "artifacts"), "--json"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [[], ["--quick"]])
 def test_releases_are_searched_in_version_order(bisect, node, capfd, flags):
     assert main([*bisect, *flags]) == EXIT_OK

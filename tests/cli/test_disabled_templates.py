@@ -127,6 +127,7 @@ def test_the_values_of_the_user_decide_what_is_disabled(calls):
     assert run("scan --helm app -f on.yaml --strict") == (0, "Not affected: 2 pod specs in 2 objects.\n")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("line", LINES)
 def test_the_templates_of_nested_archives_are_accounted_for(calls, line):
     inner = pack({**chart("db", primary=AFFECTED), "db/values.yaml": "enabled: 0"})
@@ -208,6 +209,7 @@ def block(name):
     )
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(
     "template",
@@ -237,6 +239,7 @@ FROM_FILES = '{{- range .Values.files }}\n---\n{{ tpl ($.Files.Get (printf "pods
 VALUES = "{files: [a], r: {limits: {cpu: 1}}}"
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(
     ("template", "place"),

@@ -91,6 +91,7 @@ def test_a_falsified_claim_stands_beside_the_newest_earlier_release(experiment, 
     assert f"bundled: is-burstable {NEW} FALSIFIED HELD on v1.37.1 Evidence: 1 results/upstream-{NEW}/class/" in closing
 
 
+@pytest.mark.exhaustive
 def test_a_claim_that_the_earlier_release_lacks_is_named(experiment, runs, capfd):
     experiment.write(CLAIM.replace('"True"', "minor >= 37"))
 
@@ -115,6 +116,7 @@ def test_a_change_in_the_lab_is_named_beside_the_earlier_verdict(node, runs, cap
     assert "The two attempts also differ in class: the release of the lab" in closing
 
 
+@pytest.mark.exhaustive
 def test_an_attempt_of_another_release_of_the_lab_is_measured_again(runs, monkeypatch):
     measure_with_other_release(monkeypatch, NEW)
 
@@ -135,6 +137,7 @@ def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment,
     assert runs.folders == [".", "experiments/other", "."]
 
 
+@pytest.mark.exhaustive
 def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment, node, runs, capfd, monkeypatch):
     add_experiment(experiment, "other")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
@@ -161,6 +164,7 @@ def test_an_unknown_verdict_is_no_pass(node, runs, capfd):
     assert f"bundled: is-burstable {NEW} UNKNOWN" in read_closing(capfd)
 
 
+@pytest.mark.exhaustive
 def test_the_reference_is_measured_again(runs):
     main(["run", "--versions", NEW, "--stages", "class"])
     ship(Path("results"), Path("results"))
@@ -275,6 +279,7 @@ def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, n
     assert sorted(runs.versions) == [OLD] * 2 + [NEW] * 2, "each experiment is a repetition of the other"
 
 
+@pytest.mark.exhaustive
 def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, capfd):
     experiment.write(CLAIM.replace("== 'Burstable'", "!= 'Guaranteed'").replace("!= 'Burstable'", "== 'Guaranteed'"))
     node.texts_by_version["v1.36.5"] = UNFIXED_TEXTS
@@ -290,6 +295,7 @@ def test_the_bug_of_the_article_needs_no_claim_about_it(experiment, node, runs, 
         assert row in closing
 
 
+@pytest.mark.exhaustive
 def test_the_estimate_names_a_missing_baseline_and_equal_values_are_not_repeated(runs, capfd):
     assert check([NEW]) == EXIT_OK
     output = " ".join("".join(capfd.readouterr()).split())
@@ -299,13 +305,14 @@ def test_the_estimate_names_a_missing_baseline_and_equal_values_are_not_repeated
     assert sorted(runs.versions) == [OLD, NEW]
 
 
+@pytest.mark.exhaustive
 def test_a_requested_version_is_the_baseline_of_the_next(runs, capfd):
     assert check([NEW, "v1.35.12"]) == EXIT_OK
     assert f"From v1.35.12 to {NEW}" in read_closing(capfd)
     assert sorted(runs.versions) == ["v1.34.12", "v1.35.12", NEW]
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("containerd", "versions"), [("2.1.9", [NEW]), ("2.2.0", [NEW, OLD])])
 def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, monkeypatch, capfd, containerd, versions):
     shown = {"containerd": "2.1.9"}
@@ -347,6 +354,7 @@ def test_a_difference_that_does_not_repeat_is_only_counted(node, runs, capfd, ol
     assert not runs.before
 
 
+@pytest.mark.exhaustive
 def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
     script(node, runs, {OLD: [set_score(100)] * 2, NEW: [set_score(500), set_score(700)]})
 
@@ -354,6 +362,7 @@ def test_a_sample_need_not_repeat_exactly(node, runs, capfd):
     assert "oom_score: 100 → 500 to 700 emp-burstable (manifests/pods.yaml:" in read_closing(capfd)
 
 
+@pytest.mark.exhaustive
 def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
     script(node, runs, {OLD: [TEXTS] * 3, NEW: [edit(misplace), edit(misplace), TEXTS]})
 
@@ -364,6 +373,7 @@ def test_only_a_setting_is_confirmed_by_one_repetition(node, runs, capfd):
     assert "Not listed: 1 difference that did not repeat." in closing
 
 
+@pytest.mark.exhaustive
 def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd):
     experiment.write(CLAIM.replace("status_class == 'Burstable'", "status_class < 1"))
     node.texts_by_version[NEW] = set_swap("0")
@@ -372,6 +382,7 @@ def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd
     assert SWAP in read_closing(capfd)
 
 
+@pytest.mark.exhaustive
 def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd):
     changed = set_swap("0")
     script(node, runs, {OLD: [TEXTS, NodeError("no boot"), TEXTS], NEW: [changed, changed]})
@@ -405,6 +416,7 @@ def test_values_that_a_starved_node_hid_are_named_although_the_claims_hold(node,
     assert "(repetition" not in closing, "it has confirmed all that it had to"
 
 
+@pytest.mark.exhaustive
 def test_the_next_start_measures_what_a_starved_node_hid(runs, capfd, monkeypatch):
     withhold(monkeypatch)
 
@@ -414,6 +426,7 @@ def test_the_next_start_measures_what_a_starved_node_hid(runs, capfd, monkeypatc
     assert runs.folders == [".", "."]
 
 
+@pytest.mark.exhaustive
 def test_a_hidden_duration_is_no_reason_to_measure_again(runs, capfd, monkeypatch):
     withhold(monkeypatch, unit="s")
 
@@ -421,6 +434,7 @@ def test_a_hidden_duration_is_no_reason_to_measure_again(runs, capfd, monkeypatc
     assert "not compared" not in read_closing(capfd)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("losses_s", "runs_made"), [([60], 2), ([0, 60], 4)], ids=["at first", "in a repetition"])
 def test_a_time_that_shared_cores_explain_is_no_change(node, runs, capfd, monkeypatch, losses_s, runs_made):
     def list_time(stage, observation):
@@ -483,6 +497,7 @@ def set_config(**settings):
     return TEXTS | {"configz.json": json.dumps(config)}
 
 
+@pytest.mark.exhaustive
 def test_a_new_setting_of_the_kubelet_is_named_in_a_line(node, runs, capfd):
     runs.before = [lambda: setattr(node, "texts", set_config(newSetting=1) if runs.versions[-1] == NEW else TEXTS)] * 4
 
@@ -493,6 +508,7 @@ def test_a_new_setting_of_the_kubelet_is_named_in_a_line(node, runs, capfd):
     assert closing.endswith(f"lab diff {OLD} {NEW} --experiment . --verbose")
 
 
+@pytest.mark.exhaustive
 def test_the_survey_is_confirmed_and_printed_before_any_other_experiment_starts(experiment, node, runs, capfd):
     add_experiment(experiment, "survey")
     node.texts_by_version[NEW] = set_swap("0")
@@ -505,6 +521,7 @@ def test_the_survey_is_confirmed_and_printed_before_any_other_experiment_starts(
     assert "pods.yaml:1) and 1 more" in read_closing(capfd)
 
 
+@pytest.mark.exhaustive
 def test_each_stored_attempt_is_read_once(node, runs, monkeypatch):
     node.texts_by_version[NEW] = set_swap("0")
     assert check([NEW]) == EXIT_OK
@@ -532,6 +549,7 @@ def test_outdated_baselines_and_repetitions_fail_nothing(experiment, node, runs,
     assert "refuses to mix" not in closing
 
 
+@pytest.mark.exhaustive
 def test_an_outdated_version_that_nobody_asked_about_is_named(experiment, runs, capfd):
     main(["run", "--versions", "v1.35.12", "--stages", "class"])
     Path("manifests/pods.yaml").write_text(POD.replace("64Mi", "96Mi"))
@@ -541,6 +559,7 @@ def test_an_outdated_version_that_nobody_asked_about_is_named(experiment, runs, 
     assert read_closing(capfd).endswith("measure the older ones again: - bundled: `lab summary .` has the command")
 
 
+@pytest.mark.exhaustive
 def test_a_pod_that_no_longer_starts_is_repeated_and_listed(node, runs, capfd):
     pods = json.loads(TEXTS["pods.json"])
     [status] = [pod["status"] for pod in pods["items"] if pod["metadata"]["name"] == "be"]
@@ -570,6 +589,7 @@ def test_builds_of_one_version_are_compared_in_the_typed_order(monkeypatch, hash
     assert [(pair.before.version, pair.now.version) for pair in planned] == [(OLD, "base/bin"), ("base/bin", "fix/bin")]
 
 
+@pytest.mark.exhaustive
 def test_a_node_that_fails_after_its_last_stage_is_not_run_again(experiment, runs, monkeypatch):
     add_experiment(experiment, "other")
     monkeypatch.setattr(running, "_get_exit_code", lambda job, code: EXIT_NODE)

@@ -38,6 +38,7 @@ def test_a_workload_counts_once(root):
     assert "lab-render" not in run("scan . --render --details")[1]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("root", ["resources: [team]", REMOTE])
 def test_another_namespace_is_another_workload(root):
     write_nested(f"namespace: z\n{root}")
@@ -59,6 +60,7 @@ def test_a_pod_that_an_overlay_changes_keeps_its_limit_range_in_both_builds():
     assert list_classes("why . --render") == [(K, "Guaranteed"), (f"team/{K}", "Guaranteed")]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("metadata", "kept"), [("", {}), ("annotations: {a: b, z: c}", {"annotations": {"a": "b", "z": "c"}})]
 )
@@ -73,6 +75,7 @@ def test_nothing_of_the_lab_reaches_a_pod_or_the_input(metadata, kept):
     assert {path: path.is_file() and path.read_bytes() for path in Path().rglob("*")} == before
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("block", ["{requests: {}}", "\n    # none\n    limits: {}", "{ }", "{limits: {cpu: 2}}"])
 def test_any_spelling_of_a_block_has_its_line(block):
     write_nested("resources: [team]", AFFECTED.replace("resources: {}", f"resources: {block}"))

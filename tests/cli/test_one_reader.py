@@ -51,6 +51,7 @@ def ask(node, tmp_path, monkeypatch, capfd):
     return ask_command
 
 
+@pytest.mark.exhaustive
 def test_all_commands_name_the_same_parts_with_the_same_errors(ask):
     write_files(write_chart("broken", a='{{ fail "no host" }}'))
     write_files(

@@ -80,6 +80,7 @@ def test_a_block_that_helm_never_prints_empty_passes(line, block):
     assert run(f"{line} --strict")[0] == 0
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("error", ["no", "other.second needs a password"])
 def test_a_switch_that_helm_refuses_does_not_hide_the_others(error):
@@ -131,6 +132,7 @@ def depend(name, *others):
     return {f"{name}/Chart.yaml": f"apiVersion: v2\nname: {name}\nversion: 1.0.0\ndependencies: [{entries}]\n"}
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("line", ["scan app --render", "scan --helm app"])
 def test_local_dependencies_are_resolved_outside_of_the_chart(line):
@@ -153,6 +155,7 @@ def test_charts_that_depend_on_each_other_are_read_once():
     assert list_findings("scan a --render") == [("a/templates/web.yaml", None, "yes")]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("line", LINES)
 def test_a_block_that_no_tried_value_renders_is_not_evaluated(line):

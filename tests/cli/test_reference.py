@@ -114,6 +114,7 @@ def test_a_diff_marks_the_stage_that_the_user_did_not_measure(clone, capfd):
     assert "more involve the reference" in lines
 
 
+@pytest.mark.exhaustive
 def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, capfd):
     measure("v1.36.5", engine="kvm", started=BEFORE_THE_RELEASE)
     measure("v1.37.1", engine="kvm", started=BEFORE_THE_RELEASE)
@@ -124,6 +125,7 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
     assert "user-mode" in other
 
 
+@pytest.mark.exhaustive
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
     assert "Set aside: 5 attempts of the reference with other inputs (--reps)." in lab(capfd, "summary")
@@ -157,6 +159,7 @@ def test_add_says_what_became_of_every_attempt(clone, capfd):
     assert "0 attempts added, 2 already here, 1 not counted." in lab(capfd, "summary", "--add", "other")
 
 
+@pytest.mark.exhaustive
 def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd):
     measure("v1.36.5", started=BEFORE_THE_RELEASE)
     measure("v1.37.1")
@@ -205,6 +208,7 @@ def list_owners(capfd, *flags):
     return {(verdict["run"] == "mine", verdict["reference"]) for verdict in json.loads(capfd.readouterr().out)}
 
 
+@pytest.mark.exhaustive
 def test_a_copy_of_the_reference_is_not_the_users(clone, capfd):
     shutil.copytree("results/_reference", "baseline")
     assert list_owners(capfd, ".", "--results", "baseline") == {(False, True)}
@@ -212,6 +216,7 @@ def test_a_copy_of_the_reference_is_not_the_users(clone, capfd):
     assert not any(IMPORTED in stamp.read_text() for stamp in clone.glob("new/*/*/*/stamp.json"))
 
 
+@pytest.mark.exhaustive
 def test_a_users_run_in_the_references_folder_is_theirs(clone, capfd):
     user_attempt = measure("v1.37.1", results="results/_reference")
     assert list_owners(capfd) == {(True, False), (False, True)}
@@ -226,6 +231,7 @@ def test_an_import_that_an_earlier_release_marked_stays_of_the_reference(clone, 
     assert list_owners(capfd, "--add", "old") == {(True, True), (False, True)}
 
 
+@pytest.mark.exhaustive
 def test_the_retry_does_not_fill_a_failed_version_from_the_reference(experiment, node, capfd):
     both = [*RUN, "--versions", "v1.37.2"]
     assert main([*both, "--results", "measured"]) == EXIT_OK
@@ -267,6 +273,7 @@ def test_an_edited_shared_template_makes_another_experiments_attempt_outdated(ex
     assert node.count_nodes() == 2
 
 
+@pytest.mark.exhaustive
 def test_the_warning_about_an_edited_pod_fits_a_narrow_terminal_as_the_tutorial_shows_it(clone, node, capfd):
     main(["run", "--versions", "v1.34.12", "--stages", "class"])
     cases = clone / "manifests/cases.toml"

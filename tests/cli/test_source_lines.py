@@ -51,6 +51,7 @@ def test_a_line_of_a_base_is_one_finding_with_its_overlays():
     assert report["findings"][0]["sources"] == [{"file": "base/web.yaml", "line": 5, "member": None}]
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize("rename", ["", "nameSuffix: -worker\n", "namePrefix: web-\n"])
 def test_a_name_inside_another_is_another_object(rename):
@@ -152,6 +153,7 @@ def test_a_block_in_an_included_file_is_one_finding_at_its_line():
     assert list_results() == [("app/pods/a.yaml", 6, "error")]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(
     "template",
@@ -174,6 +176,7 @@ def test_a_block_in_a_named_template_is_found_at_its_line(template):
     assert [result[:2] for result in list_results()] == [("app/templates/_pod.tpl", 3)]
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize(("target", "sources"), [("kind: Pod", ["web.yaml", "p.yaml"]), ("name: ap.*", ["web.yaml"])])
 def test_a_patch_is_a_source_only_for_the_objects_that_it_selects(target, sources):
@@ -195,6 +198,7 @@ def list_source_lines():
     return [[source["line"] for source in finding["sources"]] for finding in findings]
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize(
     ("first", "second", "targets"),

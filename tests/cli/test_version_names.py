@@ -93,6 +93,7 @@ def test_every_name_of_a_k3s_release_finds_the_users_results(lab, droplets, node
     assert lab("judge", "--dry-run").index("k3s-") < lab("judge", "--dry-run").index("upstream-")
 
 
+@pytest.mark.exhaustive
 def test_a_diff_prefers_the_release_that_a_run_measures_to_a_newer_one(lab, droplets):
     lab(*name_run("v1.37.0+k3s2,v1.37.1+k3s2,v1.37.2"))
     assert name_sides(lab, "1.37.0", "1.37") == "From v1.37.0+k3s2 to v1.37.2+k3s1"
@@ -101,6 +102,7 @@ def test_a_diff_prefers_the_release_that_a_run_measures_to_a_newer_one(lab, drop
     assert name_sides(lab, "1.37.1", "1.37") == "From v1.37.1+k3s1 to v1.37.1+k3s1"
 
 
+@pytest.mark.exhaustive
 def test_the_folder_name_of_a_cell_still_selects_the_reference(lab, droplets):
     lab(*name_run("1.37"))
     assert name_sides(lab, "upstream-v1.37.1", "v1.37.1") == "From v1.37.1 (reference) to v1.37.1+k3s1"
@@ -128,6 +130,7 @@ def test_a_side_from_the_reference_names_the_users_results_with_gates(lab, exper
     assert origins[-1].endswith(f"specify v1.37.1+k3s1:{GATE}.")
 
 
+@pytest.mark.exhaustive
 def test_a_custom_build_is_named_by_its_folder_and_not_by_its_minor_version(lab, tmp_path):
     build = tmp_path / "bin"
     build.mkdir()
@@ -169,6 +172,7 @@ def test_a_release_of_k3s_is_not_compared_with_itself(lab, experiment, upstream)
     assert name_sides(lab, "v1.37.1+k3s1", upstream) == "From v1.37.1+k3s1 to v1.37.1 (reference)"
 
 
+@pytest.mark.exhaustive
 def test_the_users_upstream_result_is_not_compared_with_itself(lab, experiment):
     store_with_gates(experiment.folder, "v1.37.1")
     lab(*name_run("v1.37.1"))
@@ -182,6 +186,7 @@ def test_one_result_under_two_names_is_no_good_news(lab):
     assert result.endswith("the same attempts are on both sides, so nothing is compared")
 
 
+@pytest.mark.exhaustive
 def test_two_folders_do_not_compare_the_attempts_that_they_share(lab, experiment):
     shutil.copytree(experiment.folder / "results", experiment.folder / "copy")
     lab(*name_run("v1.37.1"))

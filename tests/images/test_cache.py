@@ -38,6 +38,7 @@ def read_blobs(image):
     return content
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flag", ["--format=oci", "--format=v2s2", "--dest-compress-format=zstd"])
 def test_downloads_once_and_needs_no_skopeo_for_a_cached_digest(registry, archive, fetch, flag, capsys, monkeypatch):
     name, digest = registry.push(archive, "app:1", flag)
@@ -59,6 +60,7 @@ def test_a_moved_tag_takes_effect_in_the_next_run(registry, archive, fetch, tmp_
     assert run.fetch(sources)[0].digest == first != second == fetch(name).digest
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_pushed", [False, True])
 def test_selects_amd64_from_an_index(registry, archive, fetch, is_pushed):
     name, _ = registry.push(build_image(archive, {"file": b""}, ("arm64", "amd64")), "app")

@@ -123,6 +123,7 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
         assert "cloud-init-output.log" not in logs
 
 
+@pytest.mark.exhaustive
 def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, node_with):
     cells = [cell(NEW, f"{FIX}=false@apiserver"), cell(NEW, f"{FIX}=false@kubelet")]
     files = kubernetes.prepare(cells[0], "local")

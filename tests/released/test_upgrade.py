@@ -110,7 +110,7 @@ def upgrade(clone):
     assert not run_shell("git stash list; git ls-files --unmerged", clone)
 
 
-@pytest.mark.matrix(f"{NEWEST}-committed")
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
 def test_the_documented_steps_keep_a_run(clone, use, capfd):
     user_attempts = store_full_run(clone)

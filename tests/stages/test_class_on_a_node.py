@@ -12,7 +12,7 @@ from tests.helpers.engines import Engine
 def test_the_class_claims_hold_on_a_real_node(cache, artifacts, tmp_path):
     environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts)}
     flags = ["--versions", NEWEST, "--stages", "class", "--quick", "--provider", "local", "--results", str(tmp_path)]
-    argv = [*Engine(slowdown=2).lab, "run", *flags, "--json"]
+    argv = [*Engine(slowdown=2).lab, "run", *flags, "--gate", "PodLevelResourcesFixKubeletQOSClass=false", "--json"]
 
     result = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=900)
 

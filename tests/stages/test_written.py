@@ -90,6 +90,7 @@ def test_no_key_and_no_stage_escapes():
     assert {name for name, stage in by_name.items() if stage.use.settings} == set(NAMES)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("manifests", [{}, {"web.yaml": WEB}], ids=["template", "manifest"])
 def test_every_key_is_sent_or_named_or_refused(tmp_path, name, manifests):

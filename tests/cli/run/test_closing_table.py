@@ -72,6 +72,7 @@ def test_the_command_after_a_cost_limit_works(measured, node, capfd):
     assert node.count_nodes() == 4
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("name", "code"), [("kubelet_start.sh", EXIT_RESULTS), ("k3s_start.sh", 0), ("hog.py", 0)])
 def test_an_edited_script_concerns_only_the_stages_that_run_it(measured, scripts, monkeypatch, capfd, name, code):
     monkeypatch.setattr(node_scripts, "FOLDER", scripts)

@@ -297,6 +297,7 @@ def clone(request, tmp_path, monkeypatch, capfd):
     signal.signal(signal.SIGINT, previous)
 
 
+@pytest.mark.matrix
 def test_a_short_day_neither_mixes_nor_loses_nor_repeats_a_result(clone):
     loop = DailyLoop(clone)
     loop.run(VERSIONS, ["class", "kernel"], missing=True)
@@ -308,13 +309,13 @@ def test_a_short_day_neither_mixes_nor_loses_nor_repeats_a_result(clone):
     assert loop.model.is_settled()
 
 
-@pytest.mark.matrix("local-SIGINT", "droplets-lost node")
+@pytest.mark.matrix("droplets-lost node")
 @pytest.mark.parametrize("kind", EXIT_CODES)
 def test_the_printed_command_continues_a_run(clone, kind):
     DailyLoop(clone).run_with_fault(VERSIONS, ["class", "quota"], kind, position=1)
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 def test_the_summary_refuses_to_mix_an_edited_script_and_names_it(clone):
     loop = DailyLoop(clone)
     loop.run([OLD], ["class"])
@@ -325,7 +326,7 @@ def test_the_summary_refuses_to_mix_an_edited_script_and_names_it(clone):
     assert Path(SCRIPT).name in loop.summarize()
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", [POD, SCRIPT])
 def test_undoing_an_edit_needs_no_measurement(clone, name):
     loop = DailyLoop(clone)

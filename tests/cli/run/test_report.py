@@ -110,6 +110,7 @@ def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experim
     assert f"lab run --versions {FULL_RUN_VERSIONS}" in (ROOT / "README.md").read_text()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("on_path", "program"), [(".venv/bin", "lab"), ("pipx", ".venv/bin/lab"), ("", ".venv/bin/lab")]
 )

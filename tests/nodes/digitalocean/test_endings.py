@@ -55,6 +55,7 @@ def test_a_finished_run_sums_its_droplets_outside_the_json(run, cloud):
     assert not any(cloud.resources.values())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_stopped_run_confirms_the_deletion(run, cloud, number):
     code, _, ending = run(on_created=lambda process: process.send_signal(number))
@@ -64,6 +65,7 @@ def test_a_stopped_run_confirms_the_deletion(run, cloud, number):
     assert not any(cloud.resources.values())
 
 
+@pytest.mark.exhaustive
 def test_a_failed_boot_confirms_the_deletion(run, cloud):
     cloud.errors["GET", "droplets/104"] = [400]
 
@@ -73,12 +75,14 @@ def test_a_failed_boot_confirms_the_deletion(run, cloud):
     assert ONE_DELETED in ending
 
 
+@pytest.mark.exhaustive
 def test_a_refused_droplet_costs_nothing(run):
     _, _, ending = run("--size", "g-2vcpu-8gb")
 
     assert "No droplet was created, so nothing is billed." in ending
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("scope", ["droplet:delete", "firewall:delete"])
 def test_a_failed_cleanup_is_no_deletion(run, cloud, scope):
     code, _, ending = run(on_created=lambda _: cloud.missing_scopes.add(scope))
@@ -88,6 +92,7 @@ def test_a_failed_cleanup_is_no_deletion(run, cloud, scope):
     assert ONE_DELETED not in ending
 
 
+@pytest.mark.exhaustive
 def test_a_killed_cell_is_no_deletion(run):
     def kill_cell(process):
         for child in psutil.Process(process.pid).children():

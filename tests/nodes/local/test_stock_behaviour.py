@@ -26,7 +26,7 @@ def node(cache, artifacts, tmp_path_factory):
         yield node
 
 
-@pytest.mark.matrix
+@pytest.mark.matrix("dirty-pages", "page-tables")
 @pytest.mark.parametrize("check", ["flush", "dirty-pages", "page-tables", "user-time"])
 def test_the_kernel_behaves_as_a_stock_one(node, check):
     assert node.host.run(Command(argv=(PROGRAM, check), timeout_s=300, check=False)).exit_status == 0

@@ -87,6 +87,7 @@ def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
     assert table["the kernel's settings"][2:4] == [("1000", "1000", True), ("-997", "", None)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("report", [summary, page])
 def test_both_reports_say_what_differs(readings, report):
     top = report.render(*analyse(readings)).partition("<details>")[0]
@@ -175,6 +176,7 @@ def cut_section(report, text, stage):
     return text.partition(f"## {by_name[stage].title}\n")[2].partition("\n## ")[0]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("report", [summary, page])
 def test_every_published_value_stands_in_the_section_of_its_stage_only_if_it_differs(readings, report):
     for cell, points in article_values.load()[0].cells.items():
@@ -208,6 +210,7 @@ def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measu
     assert f"lab run --versions v1.34.12,v1.37.1 --stages {stage} --parallel 1 --provider local" in section
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("report", [summary, page])
 def test_the_evidence_is_visible_beside_its_finding(readings, report):
     text = report.render(*analyse(readings))

@@ -52,6 +52,7 @@ def get_attempt(stage):
     return shared.cells[0].attempts[stage]
 
 
+@pytest.mark.exhaustive
 def test_the_schedule_of_the_reference_is_no_change(capfd):
     arguments = (SHARED, ALONE, "--experiment", ROOT)
     command = f"lab run {ROOT} --versions {SHARED},{ALONE} --stages eviction --parallel 1 --provider local"
@@ -119,6 +120,7 @@ def test_another_grace_period_is_listed_on_shared_cores():
     assert "Soft threshold, grace period of 60 s" in text
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("folder", "label"), [(GRACE_PERIOD, "Hard threshold"), ("experiments/build-time", "Compile time")]
 )

@@ -22,6 +22,7 @@ def list_advised(analysis, stage):
     return [grid.index[-1] for grids in sections for grid in grids if grid.caption.endswith(advice)]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("folder", "stage", "headers"),
     [

@@ -233,6 +233,7 @@ def test_all_that_was_created_can_be_removed(kubectl, judge):
     assert {item["status"]["phase"] for item in namespaces} == {"Terminating"}
 
 
+@pytest.mark.exhaustive
 def test_the_gate_fails_for_a_folder_without_pods_and_keeps_secrets(cache, artifacts, tmp_path, monkeypatch, capfd):
     require_version("v1.35.12")
     monkeypatch.setenv("LAB_CACHE", str(cache))

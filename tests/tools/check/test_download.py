@@ -170,7 +170,7 @@ def test_a_pinned_chart_is_cached(check, charts, home, write):
     assert_judged(check("--download"), "db-1.0.0")
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("has_lock", [False, True])
 def test_a_remote_dependency_beside_a_local_one(check, charts, has_lock):
     write_umbrella(charts.url, others=[{"name": "common", "version": "1.0.0", "repository": "file://../common"}])
@@ -354,6 +354,7 @@ def write_archive(version):
     write_files({f"app/charts/db-{version}.tgz": remotes.pack_chart(version)})
 
 
+@pytest.mark.exhaustive
 def test_a_changed_lock_is_not_answered_from_the_cache(check, charts):
     write_umbrella(charts.url, "^1.0.0")
     for version in remotes.VERSIONS:
@@ -362,7 +363,7 @@ def test_a_changed_lock_is_not_answered_from_the_cache(check, charts):
         assert_judged(check("--download"), f"db-{version}")
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("version", "has_lock"), [("1.1.0", False), ("~1.1", False), ("^1.0.0", True)])
 def test_an_outdated_archive_is_replaced(check, charts, version, has_lock):
     write_umbrella(charts.url, version)
@@ -391,6 +392,7 @@ def test_an_outdated_archive_is_not_judged_if_the_download_fails(check, charts):
     assert not report.names
 
 
+@pytest.mark.exhaustive
 def test_an_archive_that_helm_accepts_needs_no_server(check, charts):
     write_umbrella(charts.url, "^1.0.0")
     write_archive("1.0.0")
@@ -399,6 +401,7 @@ def test_an_archive_that_helm_accepts_needs_no_server(check, charts):
     assert charts.connections == 0
 
 
+@pytest.mark.exhaustive
 def test_a_local_dependency_wins_over_its_archive(check):
     write_umbrella("file://../db")
     write_archive("1.0.0")
@@ -416,6 +419,7 @@ def test_a_local_dependency_wins_over_its_archive(check):
     assert "outdated" not in check().text
 
 
+@pytest.mark.exhaustive
 def test_each_index_is_fetched_once(check, charts, monkeypatch):
     paths = []
     monkeypatch.setattr(remotes.ChartHandler, "log_request", lambda self, *arguments: paths.append(self.path))
@@ -443,6 +447,7 @@ def test_a_registry_of_helm_charts_with_a_trailing_slash(check, tmp_path):
         assert_judged(check("--download"), "db-1.0.0")
 
 
+@pytest.mark.exhaustive
 def test_a_remark_says_that_helm_charts_have_not_seen_the_versions(check, charts):
     write_helm_charts(charts.url)
     assert "The helmCharts in 1 kustomization (app) were rendered once" in check("--download").text

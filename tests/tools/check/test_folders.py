@@ -19,6 +19,7 @@ from lab.kubernetes.releases import Releases
 from lab.tools.check.servers import _discover
 from tests.conftest import NEWEST, require_version
 from tests.helpers.captures import ROOT
+from tests.helpers.selection import scale_examples
 from tests.tools.check.samples import (
     SETTINGS,
     join,
@@ -569,6 +570,18 @@ def check(servers, cache, tmp_path, monkeypatch, capfd):
     return run
 
 
+@pytest.mark.matrix(
+    "a valid object",
+    "a new rejection",
+    "an unknown field on one version",
+    "a class under its LimitRange",
+    "a pod that Pod Security refuses",
+    "an unreadable file",
+    "nothing to judge",
+    "a rejection in a patch",
+    "the capabilities of the cluster",
+    "production values",
+)
 @pytest.mark.parametrize("name", CASES)
 def test_the_exit_code_is_the_verdict(check, name):
     case = CASES[name]
@@ -593,7 +606,7 @@ def test_the_whole_output_for_a_folder(check, transcript):
 
 
 @pytest.mark.exhaustive
-@settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
+@settings(max_examples=scale_examples(30), suppress_health_check=list(HealthCheck), deadline=None)
 @given(
     harmed=st.sampled_from(HARMED),
     additions=st.lists(st.sampled_from(ADDITIONS), min_size=1, max_size=4),
@@ -619,7 +632,7 @@ WITH_VALUES = ["foreign-values", "required-in-environments", "scaffold", "siblin
 
 
 @pytest.mark.exhaustive
-@settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
+@settings(max_examples=scale_examples(30), suppress_health_check=list(HealthCheck), deadline=None)
 @given(
     name=st.sampled_from(WITH_VALUES),
     key=st.sampled_from(["env", "service", "office", "storage"]),

@@ -60,6 +60,7 @@ def plan(flags: str, requests: list[JSON]) -> tuple[PodPlan, list[int]]:
     return planned, list(map(len, turns))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [SMALL_DROPLET, HOST])
 @pytest.mark.parametrize(
     ("each", "lengths"),
