@@ -27,8 +27,9 @@ RESERVATION = "\0node-lab-core-{}"
 SAMPLE_S = 0.25
 MOST_OTHER_WORK = 0.4
 """The share of a core that other work may take. Beyond that, it costs more than confinement saves."""
-OTHER_WORK_S = 5.0
-FULL_SHARE = 0.8
+OTHER_WORK_S = 15.0
+"""The run's own control plane and kubectl take that share in shorter bursts."""
+FULL_SHARE = 0.95
 FULL_S = 60.0
 """A node that fills its core for this long needs more. A wait for its pods times out much later."""
 

@@ -104,11 +104,13 @@ def test_a_refused_call_leaves_the_node_and_the_core_free(machine, reserve, monk
     [
         (30, 1, 0, "confined"),
         (90, 0.5, 0.1, "confined"),
-        (3, 0.2, 0.8, "free"),
-        (10, 0.5, 0.5, "free"),
+        (6, 0.3, 0.6, "confined"),
+        (90, 0.65, 0.2, "confined"),
+        (9, 0.2, 0.8, "free"),
+        (15, 0.5, 0.5, "free"),
         (60, 1, 0, "free"),
     ],
-    ids=["starting pods", "little other work", "four busy loops", "one busy loop", "many pods"],
+    ids=["starting pods", "little other work", "quota", "eviction", "four busy loops", "one busy loop", "many pods"],
 )
 def test_a_node_leaves_a_core_that_is_not_enough(machine, reserve, seconds, ran, other, state):
     core = reserve()
