@@ -235,9 +235,9 @@ def parse(raw: Raw) -> StepResults:
         if result.answer == "refused" and (problem := explain_replaced(step.get("patch", {}).get("object"), applied)):
             result = replace(result, answer=None, problem=problem)
         if snapshot and result.answer:
-            start_s = 0.0 if result.duration_s is None else snapshot.time_s - result.duration_s
+            end_s = 0.0 if result.problem else snapshot.time_s
             has_victims = bool(snapshot.ranking or snapshot.select(Kind.OOM_KILL))
-            if problem := presses.explain(step, files, start_s, snapshot.available_mib, has_victims=has_victims):
+            if problem := presses.explain(step, files, end_s, snapshot.available_mib, has_victims=has_victims):
                 result = replace(result, problem=problem, has_unseen_pressure=True)
         steps[str(step["name"])] = result
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)

@@ -9,6 +9,7 @@ from lab.observe.kubelet_log import parse_events
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.eviction.crossing import BLOCK_MIB, Available
 from lab.stages.eviction.threshold import SIGNAL
+from lab.workloads.steps.waits import SECONDS
 
 ROUNDS = 2
 """The hog may still have been allocating in the eviction manager's first round."""
@@ -23,13 +24,18 @@ class PressTracker:
         self._capacity_bytes = 0
         self._observed_mib: list[int] = []
 
-    def explain(self, step: JSON, files: Raw, start_s: float, kernel_mib: int | None, *, has_victims: bool) -> str:
-        """Say why the kubelet has seen no shortage, or return an empty string. Call this for each step in order."""
+    def explain(self, step: JSON, files: Raw, end_s: float, kernel_mib: int | None, *, has_victims: bool) -> str:
+        """Say why the kubelet has seen no shortage, or return an empty string. Call this for each step in order.
+
+        No record has the start of the hog, which first waits for statistics. It precedes the end of its step by at
+        least a fixed time in ``until``. For a step that timed out, ``end_s`` is 0, so that all rounds count.
+        """
         if step.get("release") or step.get("press", {}).get("once"):
             self._target_mib = None
         elif "press" in step:
             self._target_mib = parse_memory_bytes(step["press"]["available"]) // MIB
-            self._start_s = start_s
+            fixed = SECONDS.fullmatch(step.get("until", ""))
+            self._start_s = end_s - int(fixed[1]) if fixed else end_s
             self._observed_mib = []
         if has_victims:
             self._target_mib = None

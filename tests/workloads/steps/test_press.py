@@ -51,6 +51,23 @@ def test_other_pressure_raises_no_doubt(threshold, observed_mib):
     assert all(step.state for step in results.steps.values())
 
 
+@pytest.mark.parametrize(
+    ("until", "timed_out", "is_unseen"),
+    [("30 s", False, True), ("10 s", False, False), ("settled", False, False), ("evicted 1", True, True)],
+)
+def test_only_rounds_that_certainly_followed_the_hog_count(until, timed_out, is_unseen):
+    """The step first waits for statistics. Release 0.16.2 counted the rounds during that wait."""
+    raw = build_raw("1100Mi", [1200, 1200]) | {"1-duration.txt": "40"}
+    end_s = stage.parse(raw).steps[PRESSURE.steps[0].name].snapshot.time_s
+    for ago_s in (15, 5):
+        raw["1-evictions.log"] = raw["1-evictions.log"].replace("9999999999.000000", f"{end_s - ago_s:.6f}", 1)
+    raw["plan.json"] = json.dumps({"steps": [PRESSURE.step_tables[0] | {"until": until}]})
+    if timed_out:
+        raw["1-problem.txt"] = "timed out"
+
+    assert bool(stage.parse(raw).explain_unseen_pressure()) == is_unseen
+
+
 def test_a_timeout_under_unseen_pressure_names_the_cause(monkeypatch):
     def time_out(ctx):
         for name, text in build_raw("1100Mi", [1200, 1200]).items():
