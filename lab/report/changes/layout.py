@@ -146,6 +146,7 @@ def _write_brief_entry(entry: ChangeEntry, layout: Layout) -> Iterator[Line]:
         yield from (Line(text, 2) for text in _describe_example(example))
         yield from (Line(text, 2) for text in _count_other_reasons(entry, example))
         yield from (Line(text, 2) for text in _describe_consequences(entry, example))
+        yield from (Line(text, 2) for text in _list_caveats(entry))
     if entry.effect < Effect.DEFAULT and (evidence := layout.locate_evidence(example.quantity)):
         yield Line(f"Evidence: {evidence}", 2)
 
@@ -207,6 +208,11 @@ def _describe_example(example: Change) -> Iterator[str]:
         yield f"Sent: {sent}"
 
 
+def _list_caveats(entry: ChangeEntry) -> list[str]:
+    caveats = {change.owner.caveat for change in entry.changes if entry.effect is Effect.REJECTED}
+    return sorted(filter(None, caveats))
+
+
 def _count_other_reasons(entry: ChangeEntry, example: Change) -> Iterator[str]:
     """An object can have several invalid values in one list. Its entry quotes only the first of them."""
     reasons = {(change.member, change.words) for change in entry.changes}
@@ -253,6 +259,7 @@ def _lay_out_fully(entries: Sequence[ChangeEntry], layout: Layout) -> Iterator[L
             yield Line(_cite(changes[0]), 2)
             details = [*_describe_example(changes[0]), *map(format_whole, changes)]
             yield from (Line(text, 3) for text in dict.fromkeys(details))
+        yield from (Line(text, 2) for text in _list_caveats(entry))
 
 
 def format_markdown(lines: Sequence[Line]) -> str:

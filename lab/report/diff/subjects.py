@@ -27,6 +27,8 @@ class Subject:
     noun: str = "pod"
     file: str = ""
     line: int | None = None
+    caveat: str = ""
+    """What an entry about its rejection has to add."""
     key: str = ""
     """Tells it from others with the same name and place, as in the output of helm."""
     manifest: JSON | None = field(default=None, compare=False, repr=False)

@@ -8,9 +8,10 @@ from collections.abc import Iterable, Iterator
 from lab.core.formatting import count
 from lab.core.texts import printable
 from lab.report.changes.effects import Effect
+from lab.report.changes.wording import join_names
 from lab.tools.check.commands import fill_command, write_remedy
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.check.wording import HELMFILE_PIPE, RENDERERS, WORDS
+from lab.tools.check.wording import HELMFILE_PIPE, MAX_NAMED, RENDERERS, WORDS
 from lab.tools.reader.walk import STDIN
 from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged, list_distinct
 
@@ -23,6 +24,8 @@ def list_closing_lines(verdict: CheckVerdict) -> Iterator[str]:
     """Yield the lines above the verdict: a count of the gaps, the pipes that close some, and the remedy."""
     if gaps := "; ".join(_count_gaps(verdict)):
         yield f"Gaps: {gaps}."
+    if verdict.quotas:
+        yield f"Not applied: ResourceQuota {join_names(verdict.quotas, MAX_NAMED)}. `lab try` applies quotas."
     yield from name_renderers(verdict, "lab check").splitlines()
     if advice := advise(verdict, "lab check"):
         yield advice

@@ -12,10 +12,9 @@ from lab.tools.check.closing import count_nouns
 from lab.tools.check.commands import choose_remedy, fill_command
 from lab.tools.check.subjects import qualify
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.check.wording import WORDS
+from lab.tools.check.wording import MAX_NAMED, WORDS
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
-MAX_NAMED = 3
 MAX_LISTED = 10
 
 

@@ -18,11 +18,12 @@ from lab.terminal.outline import measure_height, show_lines
 from lab.tools.check.closing import list_closing_lines, write_last_line
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.definitions import list_definitions
-from lab.tools.check.gap_list import MAX_NAMED, list_gaps
+from lab.tools.check.gap_list import list_gaps
 from lab.tools.check.results import PartResult, list_new_causes
 from lab.tools.check.server_answers import NOT_SERVED
 from lab.tools.check.subjects import build_subject
 from lab.tools.check.verdict import CheckVerdict
+from lab.tools.check.wording import MAX_NAMED
 from lab.tools.unjudged.exclusions import Exclusions
 
 MAX_STANDING = 6

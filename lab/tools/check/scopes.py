@@ -9,7 +9,7 @@ from functools import cached_property
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, sha256_text
-from lab.manifest.workloads import Object
+from lab.manifest.workloads import Object, get_mapping
 from lab.tools.check.definitions import rank_nearness
 from lab.tools.pods.scope import Scopes, select_security_labels
 from lab.tools.reader.file_parts import InputParts
@@ -24,6 +24,8 @@ class Scope:
     limit_ranges: Sequence[Object] = ()
     classes: Sequence[Object] = ()
     """The PriorityClasses and RuntimeClasses."""
+    quotas: Sequence[str] = ()
+    """The names of the ResourceQuotas. They need their controller, so the check does not apply them."""
 
     @cached_property
     def namespace(self) -> str:
@@ -76,12 +78,15 @@ def _build_scope(reaching: Sequence[ObjectPart], part: ObjectPart) -> Scope:
     labels: JSON = {}
     limit_ranges = []
     classes = []
+    quotas = []
     for copies in group_pairs((other.title, other) for other in reaching).values():
         obj = max(copies, key=lambda other: rank_nearness(other, part)).value
         if obj["kind"] == "Namespace":
             labels |= select_security_labels(obj)
         elif obj["kind"] == "LimitRange":
             limit_ranges.append(obj)
-        elif obj["kind"] != "ResourceQuota":
+        elif obj["kind"] == "ResourceQuota":
+            quotas.append(str(get_mapping(obj, "metadata").get("name")))
+        else:
             classes.append(obj)
-    return Scope(labels=labels, limit_ranges=limit_ranges, classes=classes)
+    return Scope(labels=labels, limit_ranges=limit_ranges, classes=classes, quotas=quotas)

@@ -1,4 +1,4 @@
-"""Find what was rendered differently from a deployment, although it has a verdict."""
+"""Find what was rendered or admitted differently from a deployment, although it has a verdict."""
 
 from __future__ import annotations
 
@@ -20,3 +20,9 @@ def list_overlays_with_charts(asked: Sequence[Questions]) -> list[str]:
     online = [questions for questions in asked if questions.source.selection.downloader]
     overlays = {part.unit.overlay for questions in online for part in questions.parts}
     return sorted(folder for folder in overlays if folder and References(folder).charts)
+
+
+def list_quotas(asked: Sequence[Questions]) -> list[str]:
+    """Return the names of the ResourceQuotas that reach a pod."""
+    pods = [entry for questions in asked for entry in questions.submissions if entry.obj.get("kind") == "Pod"]
+    return sorted({name for pod in pods for name in pod.scope.quotas})

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 from collections.abc import Iterable, Iterator
 
 from lab.answers.paths import follow
 from lab.core.texts import read_if_possible
 from lab.manifest.read import KeyPath
 from lab.report.diff.subjects import Subject
-from lab.tools.reader.parts import ObjectPart, PodPart, is_secret
+from lab.tools.reader.parts import DeployedUnit, Fit, ObjectPart, PodPart, is_secret
 
 
 def build_subject(part: ObjectPart) -> Subject:
@@ -24,8 +25,16 @@ def build_subject(part: ObjectPart) -> Subject:
         manifest=None if is_secret(part.value) else dict(part.value),
         locate=lambda keys: part.written.line((*template, *keys)) if part.written else None,
         trace=lambda keys: _trace_value(part, keys),
+        caveat=_describe_guess(part.unit),
         key=part.key,
     )
+
+
+def _describe_guess(unit: DeployedUnit) -> str:
+    if unit.fit is Fit.CERTAIN:
+        return ""
+    arguments = shlex.join([unit.folder, "-f", unit.values])
+    return f"The lab guessed that these values are for this chart. To be sure, pass CHART -f FILE, as in: {arguments}"
 
 
 def qualify(title: str, file: str, values: str, overlay: str | None) -> str:

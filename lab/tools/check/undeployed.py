@@ -12,16 +12,16 @@ from lab.tools.reader.parts import Fit, PodPart, Role
 from lab.tools.unjudged.gaps import VALUES_FILE, Gap, Unjudged
 
 
-def drop_undeployed(results: Sequence[PartResult], *, is_comparison: bool) -> tuple[list[PartResult], list[Unjudged]]:
+def drop_undeployed(results: Sequence[PartResult]) -> tuple[list[PartResult], list[Unjudged]]:
     """Return the other results, and the values files that are named in place of their objects."""
     dropped: set[str] = set()
     gaps = []
     rendered = [result for result in results if result.part.unit.is_chart]
     for alternatives in group_pairs((_identify_template(result), result) for result in rendered).values():
         dropped.update(result.part.key for result in _list_completed_defaults(alternatives))
-        for result in _list_failed_guesses(alternatives, is_comparison=is_comparison):
+        for result in _list_failed_guesses(alternatives):
             dropped.add(result.part.key)
-            if result.part.unit.fit is not Fit.UNLIKELY or not _is_malformed(result):
+            if result.part.unit.fit is not Fit.UNLIKELY:
                 gaps += _name_values(result)
     pods = [result.part for result in results if isinstance(result.part, PodPart)]
     dropped |= {pod.key for pod in pods if pod.owner in dropped}
@@ -40,16 +40,14 @@ def _list_completed_defaults(alternatives: Sequence[PartResult]) -> list[PartRes
     return [result for result in alternatives if result.gap is Gap.INCOMPLETE_BASE and not result.part.unit.values]
 
 
-def _list_failed_guesses(alternatives: Sequence[PartResult], *, is_comparison: bool) -> list[PartResult]:
-    """Return the objects that would fail the check only because of a guess. A new rejection is none of them."""
+def _list_failed_guesses(alternatives: Sequence[PartResult]) -> list[PartResult]:
+    """Return the objects that show a guess to be wrong. One that a server decodes and rejects is none of them."""
     guesses = [result for result in alternatives if result.part.unit.fit is not Fit.CERTAIN]
     if len(guesses) < len(alternatives) and all(map(_is_invalid, alternatives)):
         # No values give a valid object, so the fault is the chart's.
         return []
-    # Without an earlier version, a rejection fails the check too.
-    gaps = (Gap.NO_HEADER, Gap.NOT_VALIDATED) if is_comparison else (Gap.NO_HEADER, Gap.NOT_VALIDATED, None)
-    failing = [result for result in guesses if result.gap in gaps and _is_invalid(result)]
-    return [result for result in failing if _is_malformed(result) or result.part.unit.fit is not Fit.LIKELY]
+    gaps = (Gap.NO_HEADER, Gap.NOT_VALIDATED, None)
+    return [result for result in guesses if result.gap in gaps and _is_malformed(result)]
 
 
 def _is_invalid(result: PartResult) -> bool:

@@ -13,7 +13,7 @@ from lab.report.changes.effects import Effect
 from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
 from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
-from lab.tools.check.sources import list_outdated_archives, list_overlays_with_charts
+from lab.tools.check.sources import list_outdated_archives, list_overlays_with_charts, list_quotas
 from lab.tools.check.undeployed import drop_undeployed
 from lab.tools.unjudged.gaps import Gap, Unjudged, list_distinct, name_values_once
 
@@ -45,6 +45,8 @@ class CheckVerdict:
     has_charts: bool = False
     outdated_archives: Sequence[str] = ()
     overlays_with_charts: Sequence[str] = ()
+    quotas: Sequence[str] = ()
+    """The ResourceQuotas that would apply to a pod. No server gets them."""
     allows_unjudged: bool = False
     is_strict: bool = False
     """Whether every gap that may hide an object fails. `lab try --strict` does not set it."""
@@ -58,7 +60,7 @@ class CheckVerdict:
         """Return the verdict on the answers of at least one version."""
         versions = sorted(exchanges, key=lambda cell: rank_version(cell.version))
         ordered = {cell: exchanges[cell] for cell in versions}
-        results, failed_values = drop_undeployed(list_results(ordered), is_comparison=len(versions) > 1)
+        results, failed_values = drop_undeployed(list_results(ordered))
         renderings = [rendering for exchange in exchanges.values() for rendering in exchange.questions.renderings]
         asked = [exchange.questions for exchange in exchanges.values()]
         return cls(
@@ -69,6 +71,7 @@ class CheckVerdict:
             unjudged=name_values_once([*list_unjudged(results, ordered), *failed_values]),
             outdated_archives=list_outdated_archives(asked),
             overlays_with_charts=list_overlays_with_charts(asked),
+            quotas=list_quotas(asked),
             has_charts=any(not rendering.error for rendering in renderings),
             allows_unjudged=allows_unjudged,
         )

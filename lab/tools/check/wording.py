@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 from lab.tools.unjudged.gaps import Gap
 
+MAX_NAMED = 3
+
 
 class Words(NamedTuple):
     """``reason`` follows "Not judged, because". ``counted`` follows a number of objects. ``remedy`` closes the gap."""

@@ -43,6 +43,7 @@ LIMITS = write_object(
     "defaults, namespace: shop",
     rest="spec: {limits: [{type: Container, default: {cpu: 200m, memory: 128Mi}}]}",
 )
+QUOTA = write_object("ResourceQuota", "few, namespace: shop", rest="spec: {hard: {pods: '0'}}")
 EMPTY_BLOCK = write_deployment("web, namespace: shop", "resources: {}", f"resources: {{{SMALL}}}")
 RESTRICTED = write_object("Namespace", "shop, labels: {pod-security.kubernetes.io/enforce: restricted}")
 BUDGET = write_object(
@@ -434,11 +435,17 @@ CASES = {
         )
         | UNLIKELY
         | {"app/values.yaml": ""},
-        0,
-        "values-a.yaml: CronJob a",
+        1,
+        "CronJob a",
     ),
     "a new rejection with unlikely values": Case(OFFICE | UNLIKELY, 1, NEWLY_REJECTED),
-    "unlikely values on one version": Case(OFFICE | UNLIKELY, 0, "values-a.yaml: NetworkPolicy office", f". {ONE}"),
+    "unlikely values on one version": Case(OFFICE | UNLIKELY, 1, "-f FILE, as in: app -f values-a.yaml", f". {ONE}"),
+    "a quota": Case(
+        {"all.yaml": join(QUOTA, write_deployment("web, namespace: shop"))},
+        0,
+        "Not applied: ResourceQuota few. `lab try` applies quotas. Passed",
+        f". {ONE}",
+    ),
     "likely values on one version": Case(
         OFFICE | UNLIKELY | {"values-a.yaml": "office: 192.0.2.1/24"}, 1, "1 object rejected", f". {ONE}"
     ),
@@ -581,6 +588,8 @@ def check(servers, cache, tmp_path, monkeypatch, capfd):
     "a rejection in a patch",
     "the capabilities of the cluster",
     "production values",
+    "unlikely values on one version",
+    "a quota",
 )
 @pytest.mark.parametrize("name", CASES)
 def test_the_exit_code_is_the_verdict(check, name):
@@ -591,6 +600,12 @@ def test_the_exit_code_is_the_verdict(check, name):
     assert code == case.code
     if "--allow-unjudged" in output:
         assert check({}, f"{case.arguments} --allow-unjudged")[0] == 0
+
+
+def test_a_quota_that_reaches_no_pod_is_not_named(check):
+    _, output, _ = check({"all.yaml": join(QUOTA, write_deployment("web, namespace: batch"))}, f". {ONE}")
+
+    assert "ResourceQuota" not in output
 
 
 @pytest.mark.parametrize("transcript", sorted(FOLDERS.glob("*.txt")), ids=lambda path: path.stem)
