@@ -28,7 +28,7 @@ from lab.tools.why.incidents import SERIOUS
 from lab.tools.why.inventory import PodRecord
 from lab.tools.why.mistakes import find_blank_quantities
 from lab.tools.why.reasons import Reason
-from lab.tools.why.tree import build_rows, contradicts, format_value
+from lab.tools.why.tree import OOM_GROUP, build_rows, contradicts, format_value
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
@@ -129,12 +129,18 @@ def _show_cgroups(result: Explanation, *, details: bool, has_actual: bool, has_p
         _show_settings(admitted[0].tree)
     elif admitted:
         columns = [answer.versions for answer in admitted]
-        trees = [answer.tree for answer in admitted]
+        trees = [_add_oom_group(answer.tree) if details else answer.tree for answer in admitted]
         formulas = partial(_join_formulas, admitted) if details else None
         show_tree(columns, trees, note=formulas)
     if any(answer.reason.qos == BURSTABLE for answer in admitted):
         size = format_memory(result.node_memory)
         console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
+
+
+def _add_oom_group(tree: PodTree) -> PodTree:
+    """It is the same for every container: see ``generateLinuxContainerResources`` in pkg/kubelet/kuberuntime."""
+    branches = tuple(replace(branch, files={**branch.files, OOM_GROUP: "1"}) for branch in tree.branches)
+    return replace(tree, branches=branches)
 
 
 def _show_diagnosis(diagnosis: Diagnosis) -> None:
@@ -213,6 +219,8 @@ def _format_scalar(quantity: object) -> str:
 
 
 def _join_formulas(answers: Sequence[VersionAnswer], key: Key) -> str:
+    if key[1] == OOM_GROUP:
+        return "an OOM kill ends all its processes, unless the kubelet has singleProcessOOMKill or cgroup v1"
     texts = dict.fromkeys(printable(answer.formulas.get(key, "")) for answer in answers)
     return "\n".join(text for text in texts if text)
 

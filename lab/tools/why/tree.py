@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 VOLUME_PREFIX = "memory volume "
 VARIABLE = "$"
+OOM_GROUP = "memory.oom.group"
 ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME_PREFIX, VARIABLE)
 """Prefixes of row names. Other cgroup files are shown only if they are set."""
 UNSET = ("0", "max", None)
@@ -98,7 +99,7 @@ def format_value(key: Key, value: int | str | None) -> str:
         cpus = parse_cpus(text)
         quota, _, _ = text.partition(" ")
         return quota if cpus is None else count(cpus, "CPU")
-    if not (file.startswith("memory.") and text.isdigit()):
+    if not (file.startswith("memory.") and text.isdigit()) or file == OOM_GROUP:
         return text
     size = int(text)
     return format_mib(size) if size >= MIB else f"{size / 1024:g} KiB"

@@ -32,3 +32,13 @@ def test_an_init_container_is_named_only_if_it_decides(tmp_path, capfd, init, ex
     main(["why", str(file), "--details"])
 
     assert expected in " ".join(capfd.readouterr().out.replace("`", "").replace("│", "").split())
+
+
+def test_the_details_say_that_an_oom_kill_ends_the_whole_container(tmp_path, capfd):
+    file = tmp_path / "pod.json"
+    spec = {"containers": [limit("app", 200)]}
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec}))
+
+    main(["why", str(file), "--details"])
+
+    assert "memory.oom.group 1 an OOM kill ends all its processes" in " ".join(capfd.readouterr().out.split())
