@@ -8,7 +8,6 @@ from pathlib import Path
 from lab.cli.reader import Reader
 from lab.core.formatting import count
 from lab.core.model import ResultsError, UsageError
-from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.report.omissions import describe_mixed, format_detail
 from lab.results.choice import (
@@ -66,7 +65,7 @@ def _is_of_other_experiment(attempt: Attempt, reader: Reader) -> bool:
     if identify(attempt, experiment).experiment_error:
         # The experiment has no settings for this stage.
         return True
-    pods = {f"manifest/{name}" for name in experiment.cases if name not in HELPERS}
+    pods = {f"manifest/{name}" for name in experiment.cases if not experiment.is_built_in(name)}
     measured = pods.intersection(attempt.stamp.inputs)
     return measured <= set(list_changes(attempt, experiment))
 

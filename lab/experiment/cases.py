@@ -48,6 +48,8 @@ class Case(TemplateCase, frozen=True):
     """The keys of its table, and those of the load of its first container."""
     written_namespace: str = ""
     """The namespace that the pod's manifest or table names, if any."""
+    security_namespace: str = ""
+    """That namespace, if the experiment has it with a Pod Security level to enforce."""
     origin: str = ""
     """The kind, name and location of its manifest."""
     location: tuple[str, int] | None = None
@@ -135,6 +137,7 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
         name=table.get("name", name),
         written_keys=tuple(table),
         written_namespace=manifest.written_namespace if namespace == NAMESPACE else namespace,
+        security_namespace=manifest.security_namespace,
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,

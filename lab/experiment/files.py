@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
-from lab.experiment.cases import list_containers
+from lab.experiment.cases import HELPERS, list_containers
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.pods import build_pod, select_metadata
@@ -83,7 +83,7 @@ def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> 
     if errors:
         raise UsageError("\n".join(errors))
     for kind, name, obj in objects:
-        case = f"{kind.lower()}/{name}" if name in manifests.pods else name
+        case = f"{kind.lower()}/{name}" if name in manifests.pods or name in HELPERS else name
         manifests.objects.setdefault(case, []).append(obj)
     return manifests
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +16,7 @@ from lab.experiment.files import read_folder
 from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.render import render_objects
 from lab.experiment.schema import Load, Preset, TemplateCase
-from lab.manifest.pods import build_from_template
+from lab.manifest.workloads import Workload
 
 _ARTICLE = ("be", "ctl-burstable", "emp-burstable", "ctl-guaranteed", "emp-guaranteed", "plr-burstable")
 _EVICTION = ("evict-be", "evict-ctl", "evict-gua-ctl", "evict-emp", "evict-gua-emp")
@@ -104,9 +104,9 @@ def restore_sparse_files(case: Case) -> Case:
     return result
 
 
-def restore_templates(folder: Path, cases: Mapping[str, Case]) -> dict[str, Case]:
-    """Return the cases without the ordinal, index and labels from their controllers, which earlier releases omitted."""
-    manifests = read_folder(folder / "manifests", build_from_template)
+def restore_pods(folder: Path, cases: Mapping[str, Case], build: Callable[[Workload], JSON]) -> dict[str, Case]:
+    """Return the cases with the pods that an earlier release built, which omitted some of what a controller adds."""
+    manifests = read_folder(folder / "manifests", build)
     restored = dict(cases)
     for name in manifests.pods.keys() & cases.keys():
         restored[name] = structs.replace(cases[name], spec=manifests.pods[name], metadata=manifests.metadata[name])

@@ -24,6 +24,8 @@ from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.model import Experiment
 from lab.experiment.program import Program
 from lab.experiment.schema import (
+    ENFORCE,
+    NAMESPACE,
     CasesFile,
     StageSettings,
     Step,
@@ -43,8 +45,9 @@ def read_experiment(folder: Path) -> Experiment:
         unread += [*manifests.warnings, *describe_unread(path.parent, misnamed_files)]
         hints = "".join(f"; {text}" for text in unread)
         raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
-    cases = _build_cases(manifests)
     data = read_cases(path) if path.exists() else {}
+    secured = _find_secured_namespaces(manifests, data)
+    cases = _build_cases(manifests, secured)
     try:
         experiment = assemble_experiment(folder, data, cases)
     except UsageError as error:
@@ -72,6 +75,7 @@ def read_experiment(folder: Path) -> Experiment:
         mistakes=mistakes,
         kinds=manifests.kinds,
         replicated=frozenset(manifests.replicated),
+        secured_namespaces=secured,
         merges_namespaces=True,
         source_digest=sha256_json(source_files),
         source_files=source_files,
@@ -94,8 +98,10 @@ def assemble_experiment(folder: Path, data: JSON, cases: dict[str, Case]) -> Exp
         if manifest.objects:
             raise UsageError(f"cases.{name}: the manifest with this name is not a pod; choose another name")
         cases[name] = decode_case(name, table, manifest)
-    if reserved := cases.keys() & HELPERS:
-        raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
+    for name in cases.keys() & HELPERS:
+        if not cases[name].is_pod or "template" in HELPERS[name]:
+            subject = cases[name].origin or f"cases.{name}"
+            raise UsageError(f"{subject}: the name {name!r} is reserved for a built-in case; choose another name")
     for stage, settings in file.stages.items():
         _check_own_keys(stage, converted["stages"][stage])
         _check_case_names(stage, settings, cases)
@@ -144,14 +150,23 @@ def _list_used_files(experiment: Experiment) -> list[Path]:
     return files
 
 
-def _build_cases(manifests: Manifests) -> dict[str, Case]:
+def _find_secured_namespaces(manifests: Manifests, data: JSON) -> frozenset[str]:
+    """Return the Namespaces that have a Pod Security level, or may get one from a step. Pods run in the lab's own."""
+    namespaces = [obj for objects in manifests.objects.values() for obj in objects if obj["kind"] == "Namespace"]
+    names = {obj["metadata"]["name"] for obj in namespaces if ENFORCE in str([obj, data.get("steps")])}
+    return frozenset(names - {NAMESPACE})
+
+
+def _build_cases(manifests: Manifests, secured: frozenset[str]) -> dict[str, Case]:
     cases = {}
     for name, spec in manifests.pods.items():
+        namespace = manifests.namespaces[name]
         cases[name] = Case(
             name=name,
             spec=spec,
             metadata=manifests.metadata[name],
-            written_namespace=manifests.namespaces[name],
+            written_namespace=namespace,
+            security_namespace=namespace if namespace in secured else "",
             origin=manifests.origins[name],
             location=manifests.locations[name],
             new_volumes=manifests.new_volumes[name],

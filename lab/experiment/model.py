@@ -65,6 +65,8 @@ class Experiment:
     """The kind of the manifest from which each pod comes."""
     replicated: frozenset[str] = frozenset()
     """The pods whose workloads ask for another number of pods than one."""
+    secured_namespaces: frozenset[str] = frozenset()
+    """The Namespaces whose Pod Security labels judge their pods as written."""
     merges_namespaces: bool = False
     """Whether the manifests of all namespaces share one. `lab try` places each pod with its own policies instead."""
     load_error: str = ""
@@ -147,6 +149,10 @@ class Experiment:
                 lines.append(command if isinstance(command, str) else shlex.join(command))
         return lines
 
+    def is_built_in(self, case: str) -> bool:
+        """Return whether a case is the lab's own. A pod of the user replaces the helper pod with its name."""
+        return case in HELPERS and case not in self.pods
+
     def name_pod(self, case: str) -> str:
         """Return the name of a case's pod in the API. That of a mirror pod ends with the node's name."""
         return f"{case}-{NODE}" if self.cases[case].static else case
@@ -194,7 +200,7 @@ class Experiment:
         if case.objects:
             return render_objects(case.objects, case.namespace)
         if substituted := self.substitute(name, **changes):
-            return render_pod(substituted)
+            return render_pod(substituted, case.security_namespace)
         return self._render_template(name, case, changes)
 
     def _render_template(self, name: str, case: Case, changes: Mapping[str, Any]) -> str:
@@ -264,6 +270,11 @@ class Experiment:
                     spec["overhead"] = overhead
                 return spec
         raise UsageError(f"case {name} is not a pod; correct [stages] in cases.toml")
+
+    def render_metadata(self, name: str) -> JSON:
+        """Return the metadata of the last object of a case, which follows those that a pod requires."""
+        *_, document = yaml.load_all(self.render(name), Loader=yaml.CSafeLoader)
+        return dict(document["metadata"])
 
     def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
         """Render the objects of a stage and the named cases."""

@@ -19,7 +19,7 @@ _SPEC_ORDER = (
 _CONTAINER_ORDER = ("name", "image", "imagePullPolicy", "command", "restartPolicy", "resources")
 
 
-def render_pod(substituted: Substituted) -> str:
+def render_pod(substituted: Substituted, security_namespace: str = "") -> str:
     """Render a pod, preceded by the objects that it requires."""
     spec = _sort(substituted.pod["spec"], _SPEC_ORDER)
     for key in spec.keys() & {"containers", "initContainers"}:
@@ -28,11 +28,12 @@ def render_pod(substituted: Substituted) -> str:
     labels = {"lab": "pod", **get_mapping(metadata, "labels")}
     pod = substituted.pod | {"metadata": metadata | {"labels": labels}, "spec": spec}
     text = yaml.safe_dump_all([*substituted.required, pod], sort_keys=False)
-    if all(row.routine for row in substituted.changes):
+    if all(row.routine for row in substituted.changes) and not security_namespace:
         return text
     # A removed field can still decide the dry run, so it belongs in the stamp.
     digest = sha256_text(canonical_json(substituted.original))
-    return f"# original: {digest}\n{text}"
+    place = f" in {security_namespace}" if security_namespace else ""
+    return f"# original{place}: {digest}\n{text}"
 
 
 def _sort(mapping: JSON, first: Sequence[str]) -> JSON:

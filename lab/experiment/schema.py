@@ -15,6 +15,7 @@ from lab.nodes import kernel_parameters
 
 POD_TEMPLATE = "pod.yaml.j2"
 NAMESPACE = "lab"
+ENFORCE = "pod-security.kubernetes.io/enforce"
 ACTIONS = ("apply", "delete", "resize", "press", "release", "wait", "kubelet", "upgrade", "exec", "patch", "restart")
 
 Names = str | list[str]

@@ -1,7 +1,8 @@
-"""Give a pod the identity that the controller of a StatefulSet or Job gives its first pod.
+"""Give a pod what the controller of a StatefulSet, Job or DaemonSet gives its first pod.
 
 Sources: ``initIdentity`` in pkg/controller/statefulset/stateful_set_utils.go, ``manageJob`` in
-pkg/controller/job/job_controller.go, and ``generateSelector`` in pkg/registry/batch/job/strategy.go.
+pkg/controller/job/job_controller.go, ``generateSelector`` in pkg/registry/batch/job/strategy.go, and
+``AddOrUpdateDaemonPodTolerations`` in pkg/controller/daemon/util/daemonset_util.go.
 Malformed fields stay as they are, so that the API server names them.
 """
 
@@ -25,6 +26,14 @@ GENERATED_NAME = "lab/pod-name"
 RANDOM_SUFFIX = "xxxxx"
 SCHEDULED_MINUTE = 29000000
 """A CronJob names its Jobs after the minutes since 1970. A constant keeps the stamp the same in every run."""
+DAEMON_TAINTS = {
+    "not-ready": "NoExecute",
+    "unreachable": "NoExecute",
+    "disk-pressure": "NoSchedule",
+    "memory-pressure": "NoSchedule",
+    "pid-pressure": "NoSchedule",
+    "unschedulable": "NoSchedule",
+}
 
 
 def add_identity(pod: JSON, workload: Workload) -> None:
@@ -39,6 +48,8 @@ def add_identity(pod: JSON, workload: Workload) -> None:
     elif workload.kind == "CronJob":
         job = get_mapping(get_mapping(spec, "jobTemplate"), "spec")
         _add_job(pod, f"{_get_name(workload)}-{SCHEDULED_MINUTE}", job)
+    elif workload.kind == "DaemonSet":
+        _add_tolerations(pod["spec"])
 
 
 def add_revision(pod: JSON, owner: Object | None) -> JSON:
@@ -132,6 +143,22 @@ def _add_job(pod: JSON, job_name: str, job: Object) -> None:
     for reference in _find_name_references(spec):
         _update(metadata, "annotations", {GENERATED_NAME: f"{job_name[:55]}-0-{RANDOM_SUFFIX}"})
         reference["fieldPath"] = f"metadata.annotations['{GENERATED_NAME}']"
+
+
+def _add_tolerations(spec: JSON) -> None:
+    """Each replaces those of the template that differ only in ``tolerationSeconds``."""
+    tolerations = spec.setdefault("tolerations", [])
+    if not isinstance(tolerations, list):
+        return
+    taints = DAEMON_TAINTS | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
+    for name, effect in taints.items():
+        added = {"key": f"node.kubernetes.io/{name}", "operator": "Exists", "effect": effect}
+        for written in _list_editable(spec, "tolerations"):
+            if added.items() <= written.items() and not written.get("value"):
+                written.pop("tolerationSeconds", None)
+                break
+        else:
+            tolerations.append(added)
 
 
 def _add_index_variable(container: JSON) -> None:

@@ -6,7 +6,6 @@ import os
 from collections.abc import Collection, Iterable
 
 from lab.core import node_scripts
-from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.manifest.read import MANIFEST_SUFFIXES
 from lab.results.identity.compare import RUN_INPUTS, name_inputs
@@ -47,4 +46,4 @@ def _list_sources(name: str, experiment: Experiment) -> list[str]:
     if case.objects:
         return [file for file in experiment.source_files if file.endswith(MANIFEST_SUFFIXES)]
     files = [os.path.relpath(case.location[0], experiment.folder / "manifests") if case.location else case.template]
-    return [*files, CASES] if CASES in experiment.source_files and key not in HELPERS else files
+    return [*files, CASES] if CASES in experiment.source_files and not experiment.is_built_in(key) else files

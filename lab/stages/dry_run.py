@@ -15,7 +15,7 @@ from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_p
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
 from lab.stages.common import admission_waits
-from lab.stages.common.admission import format_rejection, wait_for_namespace
+from lab.stages.common.admission import ask_pod_security, format_rejection, wait_for_namespace
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
@@ -32,11 +32,20 @@ PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Return the pods as one manifest, and the objects of the stage."""
     pods = canonical_json(list(read_pods(experiment).values()))
-    return experiment.render_stage(STAGE_NAME) | {f"[stages.{STAGE_NAME}]": pods}
+    objects = experiment.render_stage(STAGE_NAME)
+    if secured := _select_secured(experiment):
+        objects = {name: text + canonical_json(secured) for name, text in objects.items()}
+    return objects | {f"[stages.{STAGE_NAME}]": pods}
 
 
 def _read_namespaces(experiment: Experiment) -> dict[str, str]:
     return {name: str(item.value["metadata"].get("namespace") or "") for name, item in read_items(experiment).items()}
+
+
+def _select_secured(experiment: Experiment) -> dict[str, str]:
+    """Return the pods that Pod Security judges, with their namespaces."""
+    namespaces = _read_namespaces(experiment)
+    return {name: namespace for name, namespace in namespaces.items() if namespace in experiment.secured_namespaces}
 
 
 def validate(setup: Setup) -> None:
@@ -52,10 +61,12 @@ def collect(ctx: StageContext) -> None:
         admission_waits.wait_for_quotas(ctx)
     if admission_waits.has_kind(objects, "ValidatingAdmissionPolicy"):
         admission_waits.wait_for_policies(ctx)
+    secured = _select_secured(ctx.experiment)
     lines = []
     try:
         for name, pod in read_pods(ctx.experiment).items():
-            response = wait_for_namespace(partial(ctx.kubectl.post, PATH, pod)).require_verdict()
+            refusal = ask_pod_security(ctx.kubectl, pod, secured[name]) if name in secured else None
+            response = refusal or wait_for_namespace(partial(ctx.kubectl.post, PATH, pod)).require_verdict()
             lines.append(json.dumps({"pod": name, **asdict(response)}) + "\n")
     finally:
         ctx.save(FILE, "".join(lines))

@@ -24,6 +24,10 @@ _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
 
 def validate(stage: Stage, experiment: Experiment) -> None:
     """Raise UsageError for a pod with which the stage could never complete."""
+    for name in stage.use.companions(experiment):
+        if name in HELPERS and name in experiment.pods:
+            subject = experiment.cases[name].origin or f"cases.{name}"
+            raise UsageError(f"{subject}: the {stage.name} stage runs a pod of its own with this name; choose another")
     for name in _list_pods(stage, experiment):
         metadata = _read_metadata(stage, experiment, name)
         if metadata.get("name") != name and stage.name != "quota":
@@ -43,7 +47,7 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
     """Return a line for each written key that a stage does not honour."""
     left_out = policies.list_left_out(stage, experiment)
-    lines = [f"{policy} is not applied, because no pod of the stage is in that namespace" for policy in left_out]
+    lines = [f"the {stage.name} stage does not apply {policy}: none of its pods is there" for policy in left_out]
     if not stage.use.settings:
         return lines
     lines += stage.use.describe_unmet(experiment)
@@ -85,7 +89,7 @@ def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
     if not stage.use.settings:
         return []
     names = stage.list_used_pods(experiment)
-    cases = {name: experiment.cases[name] for name in names if name not in HELPERS}
+    cases = {name: experiment.cases[name] for name in names if not experiment.is_built_in(name)}
     return [name for name, case in cases.items() if case.written_keys or not case.spec]
 
 

@@ -99,6 +99,20 @@ def test_other_workloads_keep_their_template(load, kind, fields):
     assert build_pod(workload) == build_from_template(workload)
 
 
+@pytest.mark.parametrize("host_network", [False, True])
+def test_a_daemon_set_gives_its_tolerations(load, host_network):
+    gpu = {"key": "gpu", "operator": "Exists"}
+    not_ready = {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}
+    template = {"hostNetwork": host_network, "tolerations": [not_ready | {"tolerationSeconds": 5}, gpu]}
+
+    first, second, *added = build_pod(load("DaemonSet", template, "apps/v1"))["spec"]["tolerations"]
+
+    assert (first, second) == (not_ready, gpu)
+    taints = ["unreachable", "disk-pressure", "memory-pressure", "pid-pressure", "unschedulable"]
+    taints += ["network-unavailable"] * host_network
+    assert [toleration["key"] for toleration in added] == [f"node.kubernetes.io/{taint}" for taint in taints]
+
+
 def test_a_malformed_field_is_left_to_the_api_server(load):
     pod = build_pod(load("Job", {"containers": [{"name": "main", "env": "A=1"}]}, completionMode="Indexed"))
     assert pod["spec"]["containers"][0]["env"] == "A=1"

@@ -30,6 +30,7 @@ EARLIER = {
     "0.15.0": "a943aa03",
     "0.16.0": "d0b87f82",
     "0.16.1": "f82e5162",
+    "0.16.2": "fa0fde86",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER

@@ -6,11 +6,16 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from msgspec import structs
+
 from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment.cases import HELPERS
-from lab.experiment.legacy import restore_templates
+from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NODE
+from lab.manifest.numbers import convert_numerals
+from lab.manifest.pods import build_from_template, build_pod
+from lab.manifest.workloads import Workload
 from lab.results.identity import recorded
 from lab.results.identity.revisions import SOURCES, WRITTEN_LOADS, find_revision, may_have_same_sources
 from lab.results.store import Attempt
@@ -19,8 +24,10 @@ from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
 """The last revision whose pods lacked the identity that their controllers give them."""
-SAME_RENDERING = 10
-"""From this revision on, pods are rendered as today, so an outdated attempt needs no second rendering."""
+LAST_RETIRED_REVISION = 9
+"""The last revision that may have applied the retired substitutions."""
+SAME_RENDERING = 13
+"""From this revision on, a DaemonSet's pod has its tolerations, and a Namespace's Pod Security labels apply."""
 
 
 def update_digests(
@@ -44,18 +51,34 @@ def update_digests(
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:
                 built_in[name] = digest
-    elif has_digests(stored, manifests) or find_revision(attempt) >= SAME_RENDERING:
+    elif has_digests(stored, manifests):
         return dict(stored)
     else:
-        earlier = replace(experiment, renders_retired_rows=True)
-        if find_revision(attempt) <= LAST_BARE_REVISION:
-            earlier = replace(earlier, cases=restore_templates(experiment.folder, experiment.cases))
-        as_rendered_then = stage.hash_inputs(earlier)
+        as_rendered_then = stage.hash_inputs(_restore_rendering(experiment, find_revision(attempt)))
     updated = {**built_in, **stored}
     for name, digest in manifests.items():
         if stored.get(name) == as_rendered_then[name]:
             updated[name] = digest
     return updated
+
+
+def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
+    """Return the experiment as a revision rendered it. Rendering is slow, so it is the same object if possible."""
+    if revision >= SAME_RENDERING:
+        return experiment
+    if experiment.secured_namespaces:
+        cases = {name: structs.replace(case, security_namespace="") for name, case in experiment.cases.items()}
+        experiment = replace(experiment, cases=cases, secured_namespaces=frozenset())
+    if revision <= LAST_BARE_REVISION:
+        experiment = replace(experiment, cases=restore_pods(experiment.folder, experiment.cases, build_from_template))
+    elif "DaemonSet" in experiment.kinds.values():
+        experiment = replace(experiment, cases=restore_pods(experiment.folder, experiment.cases, _omit_tolerations))
+    return replace(experiment, renders_retired_rows=True) if revision <= LAST_RETIRED_REVISION else experiment
+
+
+def _omit_tolerations(workload: Workload) -> JSON:
+    pod: JSON = convert_numerals(build_from_template(workload))
+    return pod if workload.kind == "DaemonSet" else build_pod(workload)
 
 
 def _predates_written_loads(attempt: Attempt) -> bool:

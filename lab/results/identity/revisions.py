@@ -363,7 +363,8 @@ CHANGES = (
         affects=_had_higher_target,
     ),
 )
-CURRENT = max(change.revision for change in CHANGES)
+CURRENT = 13
+"""It changed only how pods are rendered, which their digests show: see :mod:`.earlier`."""
 
 
 def find_revision(attempt: Attempt) -> int:

@@ -19,6 +19,7 @@ from lab.kubernetes.responses import WARNING_PREFIX, list_reasons, list_warnings
 from lab.manifest.controllers import add_revision, build_claims
 from lab.manifest.owners import is_job
 from lab.nodes.host import Completed, Deadline, wait_until
+from lab.rules.messages import POD_SECURITY_REFUSAL
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_quota_namespaces
 from lab.stages.common.quota_usage import end_pods, read_usage
@@ -86,6 +87,8 @@ def _submit_original(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None
     ``owner`` is the workload, if the API server has accepted it.
     """
     pod = add_revision(pod, owner)
+    if case.security_namespace and (refusal := ask_pod_security(kubectl, pod, case.security_namespace)):
+        return refusal, None
     # After an earlier stage has created its replicas, the pod would compete with them for the quota.
     is_first = bool(case.quota_namespace) and not _has_replicas(kubectl, pod, owner, case.quota_namespace)
     if is_first:
@@ -98,6 +101,18 @@ def _submit_original(kubectl: Kubectl, pod: JSON, case: Case, owner: JSON | None
     if response.exit_status or not is_first or not case.replicas:
         return response, None
     return response, {"wanted": case.replicas, **_create_replicas(kubectl, pod, case, owner)}
+
+
+def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
+    """Return the refusal of a pod by the Pod Security labels that a namespace has at the moment, if any.
+
+    The pod's ServiceAccount and policies are in the lab's namespace, so all other answers come from there.
+    """
+    spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
+    path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"
+    moved = move_pod(pod | {"spec": spec}, namespace)
+    response = wait_for_namespace(lambda: kubectl.post(path, moved)).require_verdict()
+    return response if response.exit_status and POD_SECURITY_REFUSAL in response.stderr else None
 
 
 def _has_replicas(kubectl: Kubectl, pod: JSON, owner: JSON | None, quota_namespace: str) -> bool:

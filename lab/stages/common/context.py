@@ -16,7 +16,7 @@ import yaml
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment.model import Experiment
-from lab.experiment.schema import NAMESPACE
+from lab.experiment.schema import ENFORCE, NAMESPACE
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes import pressure
@@ -411,8 +411,14 @@ class StageContext:
 
     def _delete_objects(self, manifest: str) -> None:
         # Deleting a namespace would also delete what the next stage needs.
-        objects = [obj for obj in yaml.safe_load_all(manifest) if obj and obj["kind"] != "Namespace"]
-        self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+        objects = []
+        for obj in filter(None, yaml.safe_load_all(manifest)):
+            if obj["kind"] != "Namespace":
+                objects.append(obj)
+            elif obj["metadata"]["name"] in self.experiment.secured_namespaces:
+                self.kubectl.call("label", "namespace", obj["metadata"]["name"], f"{ENFORCE}-")
+        if objects:
+            self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
 
     def _create_optional(self, manifest: str) -> str:
         """Create an object. Return the reason if the API server rejects it."""

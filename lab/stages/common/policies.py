@@ -22,7 +22,6 @@ import yaml
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
-from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.render import choose_namespace
 from lab.experiment.schema import NAMESPACE
@@ -99,7 +98,7 @@ def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
     submitted = stage.use.submitted(experiment)
     pods = [Resident(name=name, written=written, actual=NAMESPACE) for name, written in submitted.items()]
     for name in stage.list_used_pods(experiment):
-        if name not in HELPERS:
+        if not experiment.is_built_in(name):
             case = experiment.cases[name]
             actual = stage.use.namespace or case.namespace
             pods.append(Resident(name=name, written=case.written_namespace, actual=actual))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from lab.core.model import LabError, UsageError
-from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Step, to_tuple
 from lab.rules.quantities import parse_memory_bytes
@@ -35,7 +34,7 @@ def validate(setup: Setup) -> None:
 
 
 def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> None:
-    cases = {name: case for name, case in experiment.cases.items() if name not in HELPERS}
+    cases = {name: case for name, case in experiment.cases.items() if not experiment.is_built_in(name)}
     for name in step.list_cases():
         if name not in cases:
             raise UsageError(f"unknown pod or object {name!r}; available: {', '.join(cases)}")

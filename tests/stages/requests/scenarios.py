@@ -33,6 +33,11 @@ metadata: {name: policy}
 spec:
   validations: [{expression: "true"}]
 """
+SHOP = """
+apiVersion: v1
+kind: Namespace
+metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: baseline}}
+"""
 PRIORITY = 'cases.low = { template = "priorityclass.yaml.j2", name = "low", value = -1 }'
 START = '{ name = "start", apply = "web" }'
 
@@ -128,6 +133,9 @@ SCENARIOS = {
         '{ name = "start", apply = ["web", "plain"], until = "pod web Running" }',
         cases="cases.plain = {}",
         events={0: lambda cluster: cluster.rejected_pods.add("web")},
+    ),
+    "step-apply-pod-security": run_steps(
+        START, manifests={"shop.yaml": SHOP, "web.yaml": WEB.replace("name: web", "name: web, namespace: shop")}
     ),
     "step-apply-stuck": run_steps(START, events={0: lambda cluster: cluster.broken_pods.add("web")}),
     "step-delete": run_steps(START, '{ name = "stop", delete = "web" }'),
