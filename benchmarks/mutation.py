@@ -92,6 +92,10 @@ AREAS = {
         {"lab.workloads.pod_history.timeline": ["*"]},
         ["tests/workloads/pod_history", "tests/workloads/steps"],
     ),
+    "absences": (
+        {"lab.claims.named_pods": ["*"], "lab.workloads.steps.absences": ["*"]},
+        ["tests/claims/test_named_pods.py"],
+    ),
     "caveats": (
         {
             "lab.claims.caveats": ["*"],

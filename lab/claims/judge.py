@@ -6,12 +6,14 @@ import json
 import re
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any
 
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.claims.reads import find_unknown_choices, list_named_pods
+from lab.claims.named_pods import explain_absences, explain_unknown_pods
+from lab.claims.reads import find_unknown_choices
 from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
@@ -71,6 +73,7 @@ def judge(
     shape = stage.record.describe({})
     measured = None if view is None else stage.use.read_pods(raw, view)
     additions = () if view is None else stage.use.read_additions(raw, observation)
+    read_absences = cache(lambda: stage.use.read_absences(raw, observation))
     judgements = []
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
@@ -81,9 +84,11 @@ def judge(
             judgements.append(language.judge(claim, cell, None, _join_reasons(errors)))
         else:
             judgement = language.judge(claim, cell, view, cause)
-            if measured is not None:
-                absent = [name for name in list_named_pods(claim, shape) if name not in measured]
-                judgement = _require_pods(judgement, absent, stage)
+            if view is not None and judgement.verdict is not Verdict.UNKNOWN:
+                if error := explain_unknown_pods(claim, stage, view, measured):
+                    judgement = replace(judgement, verdict=Verdict.UNKNOWN, reason=error)
+                else:
+                    judgement = _allow_for_absences(judgement, *explain_absences(claim, shape, read_absences))
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
@@ -92,13 +97,11 @@ def judge(
     return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
 
 
-def _require_pods(judgement: Judgement, absent: Sequence[str], stage: Stage) -> Judgement:
-    """A pod that never ran is never evicted, which says nothing about Kubernetes."""
-    if not absent or judgement.verdict is Verdict.UNKNOWN:
-        return judgement
-    remedy = f"correct the claim, or add the pod to {stage.pod_list} in cases.toml"
-    reason = f"the {stage.name} stage measured no pod {' or '.join(absent)}: {remedy}"
-    return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason)
+def _allow_for_absences(judgement: Judgement, sought: str, others: str) -> Judgement:
+    """A pod that did not run has not survived."""
+    if sought and judgement.verdict is Verdict.HELD:
+        return replace(judgement, verdict=Verdict.UNKNOWN, reason=sought)
+    return add_warning(judgement, _join_reasons([sought, others]))
 
 
 def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
@@ -28,6 +29,8 @@ class Read:
     """Whether the claim asks how many or which pods this list has."""
     length: int = 0
     """The length of the list with which the claim compares it, if any."""
+    is_of_listed_pod: bool = False
+    """Whether the pod is taken from a list, as in ``pods[evicted[0]]``."""
 
     @property
     def value(self) -> str:
@@ -43,6 +46,20 @@ class Read:
         if kind == "container":
             return replace(self, owner=kind, container=key)
         return self
+
+
+@dataclass(frozen=True, slots=True)
+class Mention:
+    """A text that a claim compares with something, or with which it selects a pod.
+
+    It ``is_pod`` only if it can be nothing else. So ``'web'`` is a pod in ``pods['web']``, ``'web' in evicted`` and
+    ``evicted[:1] == ['web']``, but not in ``[evicted[0], pods.web.reason] == ['web', 'Evicted']``.
+    """
+
+    text: str
+    is_pod: bool
+    lists: tuple[Read, ...] = ()
+    """The lists of pods in which the claim may look for it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +85,7 @@ class _Pods:
     depth: int
     is_head: bool = False
     """Whether only the first pods of the list are left, as in ``evicted[:2]``."""
+    has_containers: bool = False
 
 
 _Options: TypeAlias = "list[_Part | _List | _Pods | Choices | str | None]"
@@ -87,9 +105,9 @@ def find_unknown_choices(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
     return list(dict.fromkeys(_search(claim, shape).errors))
 
 
-def list_named_pods(claim: Claim, shape: Mapping[str, Shape]) -> list[str]:
-    """Return the pods that a claim names, as in ``pods['web']`` or ``'web' not in orders[0]``."""
-    return list(dict.fromkeys(_search(claim, shape).pods))
+def list_mentions(claim: Claim, shape: Mapping[str, Shape]) -> list[Mention]:
+    """Return the texts with which a claim may name pods."""
+    return list(dict.fromkeys(_search(claim, shape).mentions))
 
 
 def _search(claim: Claim, shape: Mapping[str, Shape]) -> _Finder:
@@ -114,7 +132,7 @@ class _Finder:
     def __init__(self, view: _Part) -> None:
         self.reads: list[Read] = []
         self.errors: list[str] = []
-        self.pods: list[str] = []
+        self.mentions: list[Mention] = []
         self._view = view
 
     def resolve(self, node: ast.AST, variables: Mapping[str, _Options]) -> _Options:
@@ -134,7 +152,8 @@ class _Finder:
             case ast.Subscript():
                 containers = self.resolve(node.value, variables)
                 keys = self.resolve(node.slice, variables)
-                return self._select(containers, keys)
+                # A list of the claim can have texts of different meanings.
+                return [None if isinstance(item, str) else item for item in self._select(containers, keys)]
             case ast.List() | ast.Tuple():
                 return self._resolve_list(node, variables)
             case ast.ListComp() | ast.GeneratorExp():
@@ -151,22 +170,29 @@ class _Finder:
                 self._resolve_membership(node, variables)
                 return [None]
         children = node.args if isinstance(node, ast.Call) else ast.iter_child_nodes(node)
-        operands: _Options = []
-        for child in children:
-            options = self.resolve(child, variables)
-            self.read_all(options)
-            operands += options
+        sides = [self.resolve(child, variables) for child in children if isinstance(child, ast.expr)]
+        operands = [option for side in sides for option in side]
+        self.read_all(operands)
         if isinstance(node, ast.Compare | ast.Call):
             self._check_choices(operands)
             self._compare_lists(operands)
-        is_joined = isinstance(node, ast.BinOp | ast.BoolOp)
-        return [None, *_list_joined(operands)] if is_joined else [None]
+        if _tests_equality(node):
+            for left, right in pairwise(sides):
+                self._mention(left, right)
+                self._mention(right, left)
+        return _join(operands) if isinstance(node, ast.BinOp | ast.BoolOp) else [None]
+
+    def _mention(self, side: _Options, other_side: _Options) -> None:
+        others = _list_words(other_side)
+        pods = [other for other in others if isinstance(other, _Pods)]
+        is_pod = bool(pods) and pods == others and not any(entry.has_containers for entry in pods)
+        for word in _list_words(side):
+            if word and isinstance(word, str):
+                self.mentions.append(Mention(word, is_pod, tuple(entry.read for entry in pods)))
 
     def _check_choices(self, operands: _Options) -> None:
         words = _list_words(operands)
         texts = [word for word in words if isinstance(word, str)]
-        if any(isinstance(word, _Pods) for word in words):
-            self.pods += filter(None, texts)
         for choices in words:
             if isinstance(choices, Choices):
                 available = ", ".join(map(repr, choices.names))
@@ -222,6 +248,8 @@ class _Finder:
         if any(isinstance(option, _Pods) and not option.depth for option in containers):
             # It looks for a part of a name.
             return
+        self._mention(keys, containers)
+        self._mention([option for option in containers if isinstance(option, _List)], keys)
         self._check_choices(keys + containers)
         self._count(containers, 1, keys)
         self._compare_lists(keys + containers)
@@ -254,7 +282,8 @@ class _Finder:
             elif isinstance(option, _Part):
                 for key in keys:
                     name = key if isinstance(key, str) else None
-                    selected += self._select_key(option, name)
+                    place = replace(option.place, is_of_listed_pod=True) if isinstance(key, _Pods) else option.place
+                    selected += self._select_key(_Part(option.shape, place), name)
             else:
                 selected.append(option if isinstance(option, Choices) else None)
         return selected
@@ -264,7 +293,7 @@ class _Finder:
         if isinstance(shape, Each):
             place = part.place.enter(shape.kind, key)
             if shape.kind.endswith("pod") and key is not None:
-                self.pods.append(key)
+                self.mentions.append(Mention(key, is_pod=True))
             if isinstance(shape.item, PodNames):
                 return [_Pods(place, shape.item.depth)]
             if shape.item is None or isinstance(shape.item, Choices):
@@ -282,7 +311,7 @@ class _Finder:
                 read = replace(part.place, name=name)
                 self.reads.append(read)
                 if isinstance(child, PodNames):
-                    selected.append(_Pods(read, child.depth))
+                    selected.append(_Pods(read, child.depth, has_containers=child.has_containers))
                 else:
                     selected.append(child if isinstance(child, Choices) else None)
         return selected
@@ -293,6 +322,15 @@ class _Finder:
         place = replace(parent, name=path)
         self.reads.append(place)
         return _Part(shape, place) if isinstance(shape, ApiShape | Each) else None
+
+
+def _tests_equality(node: ast.AST) -> bool:
+    match node:
+        case ast.Compare(ops=operators):
+            return all(isinstance(operator, ast.Eq | ast.NotEq) for operator in operators)
+        case ast.Call(func=ast.Name(id="same")):
+            return True
+    return False
 
 
 def _slice(options: _Options, *, has_end: bool) -> _Options:
@@ -316,22 +354,23 @@ def _list_literals(options: _Options) -> list[_Options]:
 
 
 def _list_words(options: _Options) -> _Options:
-    """Return the constants, the choices and the pods, also those in lists."""
+    """Return the constants, the choices and the pods, also those in lists, and None for anything else."""
     words: _Options = []
     for option in options:
         if isinstance(option, _List):
             words += _list_words(option.items)
-        elif isinstance(option, str | Choices | _Pods):
-            words.append(option)
+        else:
+            words.append(None if isinstance(option, _Part) else option)
     return words
 
 
-def _list_joined(operands: _Options) -> _Options:
-    """Return the words of lists that ``+`` or ``or`` combines. The sum of two texts is another text."""
+def _join(operands: _Options) -> _Options:
+    """Return what ``+`` or ``or`` makes of lists. The sum of two texts is another text."""
     lists: _Options = [operand for operand in operands if isinstance(operand, _List | Choices)]
     words = _list_words(lists)
     pods: _Options = [operand for operand in operands if isinstance(operand, _Pods) and operand.depth]
-    return [_List(words), *pods] if words else pods
+    joined = [_List(words), *pods] if words else pods
+    return joined if len(lists) + len(pods) == len(operands) else [None, *joined]
 
 
 def _is_list(part: _Part) -> bool:

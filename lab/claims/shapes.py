@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from lab.experiment.cases import HELPERS
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
@@ -25,7 +24,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
     pods = []
     containers: list[str] = []
     for name, case in experiment.cases.items():
-        if name not in HELPERS and case.is_pod:
+        if case.is_pod and not experiment.is_built_in(name):
             # Only a step makes a pod static.
             pods.append(experiment.name_pod(name) if stage == "steps" else name)
             containers += case.containers

@@ -10,7 +10,7 @@ from lab.claims.caveats import write_warning
 from lab.claims.history import ClaimFile
 from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
-from lab.claims.reads import list_named_pods
+from lab.claims.reads import list_mentions
 from lab.claims.shapes import describe_view
 from lab.core.model import UsageError
 from lab.experiment.model import Experiment
@@ -41,10 +41,15 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
         return []
     measured = stage.pods(experiment)
     errors = []
-    for name in list_named_pods(claim, stage.record.describe({})):
-        if name in names or name in stage.use.name_possible_pods(experiment):
+    for mention in list_mentions(claim, stage.record.describe({})):
+        name = mention.text
+        list_names = [read.name for read in mention.lists] or ["pods"]
+        spellings = [stage.use.spell_pod(experiment, name, list_name) for list_name in list_names]
+        if not mention.is_pod or name in (spellings if any(spellings) else names):
             continue
-        if name not in experiment.pods or name in measured:
+        if spellings[0]:
+            errors.append(f"{list_names[0]} never has {name!r}: write {spellings[0]!r}")
+        elif name not in experiment.pods or name in measured:
             errors.append(
                 f"the {stage.name} stage has no pod {name!r}; it calls those in {stage.pod_list} {', '.join(names)}"
             )
@@ -57,7 +62,7 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
             errors.append(f"the {stage.name} stage does not run pod {name}: set {setting} in cases.toml")
         else:
             errors.append(f"the {stage.name} stage does not run pod {name}: add it to {stage.pod_list} in cases.toml")
-    return errors
+    return list(dict.fromkeys(errors))
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:

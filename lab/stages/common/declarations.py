@@ -75,6 +75,8 @@ class PodNames:
     """The names of pods in lists that are nested to this ``depth``. A claim may compare them with no other text."""
 
     depth: int = 1
+    has_containers: bool = False
+    """Whether a name continues with that of a container, as in ``web/proxy``. Any text may be compared with those."""
 
 
 class RecordShape(dict[str, "Shape"]):

@@ -26,6 +26,19 @@ class Addition:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Absence:
+    """Why a pod took no part in a step."""
+
+    reason: str
+    is_unstarted: bool = False
+    """Whether it was applied, has not been deleted, and has never started."""
+
+
+Absences = Mapping[str, Mapping[str, Absence]]
+"""By step and pod. A step without a record has no entry."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PodUse:
     """How a stage uses ``Stage.pods``. The functions that start with ``read`` answer for a stored attempt."""
 
@@ -45,8 +58,9 @@ class PodUse:
     """Returns the pods that are no cases, with the namespaces that they name."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns what claims call the measured pods, if not as their cases."""
-    name_possible_pods: Callable[[Experiment], Collection[str]] = lambda experiment: ()
-    """Returns further names that a claim may use, because a command could create such pods."""
+    spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
+    """Returns how a list calls the pod that a text names, if that can differ from ``name_pods``."""
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
+    read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()

@@ -171,12 +171,15 @@ class Timeline:
 
     def add(self, evidence: Evidence) -> tuple[Event, ...]:
         """Add a period and return its events."""
-        pods = _parse_pods(evidence.pods)
+        listed = _parse_pods(evidence.pods)
+        pods = [pod for pod in listed if pod.is_measured]
+        history = [pod for pod in _parse_pods(evidence.history) if pod.is_measured]
         is_watched = evidence.changes is not None
-        statuses = [*_parse_pods(evidence.history), *(evidence.changes or ()), *pods]
+        statuses = [*history, *(evidence.changes or ()), *pods]
         lines = _parse_kubelet_logs(evidence.kubelet_logs)
         earlier_uids = dict(self._uids)
         self._learn(statuses, lines)
+        self._learn_other_namespaces(listed)
         for container_id, (uid, name) in evidence.containers.items():
             if uid in self._names:
                 self._containers[container_id] = _ContainerName(uid, name)
@@ -262,9 +265,19 @@ class Timeline:
             self._names[pod.uid] = pod.name
             self._uids[pod.name] = pod.uid
             self._uids[f"{pod.namespace}/{pod.name}"] = pod.uid
-            for container in pod.containers:
-                for container_id in container.status.ids:
-                    self._containers[container_id] = _ContainerName(pod.uid, container.name)
+            self._learn_containers(pod)
+
+    def _learn_other_namespaces(self, pods: Sequence[ListedPod]) -> None:
+        """The kernel's log has only UIDs. Call the pods as the kubelet's log does."""
+        for pod in pods:
+            if not pod.is_measured:
+                self._names[pod.uid] = f"{pod.namespace}/{pod.name}"
+                self._learn_containers(pod)
+
+    def _learn_containers(self, pod: ListedPod) -> None:
+        for container in pod.containers:
+            for container_id in container.status.ids:
+                self._containers[container_id] = _ContainerName(pod.uid, container.name)
 
     def _read_kubelet_log(self, lines: Sequence[LogLine], earlier_uids: dict[str, str]) -> Iterator[Candidate]:
         for source, line in lines:
@@ -387,7 +400,7 @@ def _parse_pods(file: File | None) -> list[ListedPod]:
     if file is None:
         return []
     name, text = file
-    return [pod for pod in parse_pod_list(text, name) if pod.is_measured]
+    return parse_pod_list(text, name)
 
 
 def _parse_kubelet_logs(logs: Sequence[File]) -> list[LogLine]:

@@ -15,6 +15,8 @@ from lab.experiment.substitution import decisions
 from lab.experiment.substitution.table import NODE
 from lab.manifest.workloads import get_mapping
 from lab.stages.common.pod_use import Addition, PodUse
+from lab.workloads.pod_history.timeline import NO_POD, strip_namespace
+from lab.workloads.steps.absences import find_absences
 from lab.workloads.steps.observation import StepResults
 from lab.workloads.steps.waits import SECONDS
 
@@ -42,17 +44,40 @@ def _list_node_words(steps: Sequence[JSON]) -> list[str]:
     return [*words, *(f"{word}-{NODE}" for word in words)]
 
 
-def _name_pods(experiment: Experiment) -> list[str]:
-    cases = [experiment.cases[name] for name in list_applied(experiment.step_tables) if name in experiment.cases]
-    return [f"{case.name}-{NODE}" if case.static else case.name for case in cases if not case.objects]
+def _find_namespaces(experiment: Experiment) -> dict[str, str]:
+    """Return the namespace of each pod that a step applies, by the name of the pod."""
+    namespaces = {}
+    for name in list_applied(experiment.step_tables):
+        case = experiment.cases.get(name)
+        if case and not case.objects:
+            pod = f"{case.name}-{NODE}" if case.static else case.name
+            namespaces[pod] = experiment.render_metadata(name).get("namespace", "default")
+    return namespaces
+
+
+def _spell_pod(experiment: Experiment, text: str, list_name: str) -> str | None:
+    """The kubelet's log has the namespace of a pod outside the lab's own.
+
+    ``evicted`` and ``killed`` also come from that log, but a claim that lacks the namespace is right unless they have
+    the pod. Only the record can tell that.
+    """
+    name = text.rpartition("/")[2]
+    if name in _list_node_words(experiment.step_tables) or (text, list_name) == (NO_POD, "killed"):
+        return text
+    namespaces = _find_namespaces(experiment)
+    if name not in namespaces:
+        return None
+    logged = strip_namespace(f"{namespaces[name]}/{name}")
+    return logged if list_name == "ranked" or (list_name in ("evicted", "killed") and text != name) else name
 
 
 def _read_pods(raw: Raw, view: Mapping[str, Any]) -> list[str]:
     """A pod that the API server has rejected is in no snapshot."""
     steps = _read_steps(raw)
-    names = list_applied(steps) + _list_node_words(steps)
+    names = [*list_applied(steps), *_list_node_words(steps), NO_POD]
     for step in view["steps"].values():
         names += get_mapping(step, "pods")
+        names += [pod.rpartition("/")[2] for pod in step.get("ranked") or ()]
     return names
 
 
@@ -108,9 +133,10 @@ def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
 
 USE = PodUse(
     pod_list="the `apply` of a step",
-    name_pods=_name_pods,
-    name_possible_pods=lambda experiment: _list_node_words(experiment.step_tables),
+    name_pods=_find_namespaces,
+    spell_pod=_spell_pod,
     read_pods=_read_pods,
+    read_absences=lambda raw, results: find_absences(raw, _read_steps(raw), results),
     plan_additions=_plan_hogs,
     read_additions=_read_hogs,
 )

@@ -359,6 +359,7 @@ STATE = Record[Snapshot](
             _list_killed_containers,
             lambda state: state.locate_first(Kind.OOM_KILL),
             quantity="OOM-killed containers",
+            shape=lambda keys: PodNames(has_containers=True),
         ),
         Field(
             "evicted",

@@ -1,0 +1,102 @@
+"""Tell from an attempt's record whether the pods of a claim can support its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from lab.claims.language import Claim
+from lab.claims.reads import Mention, Read, list_mentions, list_reads
+from lab.core.formatting import group_pairs
+from lab.stages.common.contract import Stage
+from lab.stages.common.declarations import Shape
+from lab.stages.common.pod_use import Absences
+
+VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")
+
+
+def explain_unknown_pods(claim: Claim, stage: Stage, view: Mapping[str, Any], measured: Collection[str] | None) -> str:
+    """Say which pods of a claim the stage did not have, or calls otherwise. Such a name is in no list."""
+    unknown = []
+    for mention in list_mentions(claim, stage.record.describe({})):
+        if not mention.is_pod or measured is None:
+            continue
+        name = _name_pod(mention)
+        if name not in measured:
+            unknown.append(mention.text)
+        listed = _list_recorded(mention, view)
+        for spelling in listed:
+            if spelling.rpartition("/")[2] == name and mention.text not in listed:
+                return f"{mention.lists[0].name} calls the pod {spelling!r}: write that in place of {mention.text!r}"
+    if not unknown:
+        return ""
+    remedy = f"correct the claim, or add the pod to {stage.pod_list} in cases.toml"
+    return f"the {stage.name} stage measured no pod {' or '.join(dict.fromkeys(unknown))}: {remedy}"
+
+
+def explain_absences(
+    claim: Claim, shape: Mapping[str, Shape], read_absences: Callable[[], Absences]
+) -> tuple[str, str]:
+    """Say which pods took no part in the steps whose victims a claim reads.
+
+    The first text has those that it looks for in such a list, and of which it reads nothing else. The second has
+    those that it does not name, and that have never started. If ``db`` is Pending:
+
+    * ``'db' not in steps.low.evicted`` has it in the first,
+    * ``steps.low.evicted == ['batch']`` in the second,
+    * ``'db' not in steps.low.ranked and steps.low.pods.db.phase == 'Pending'`` in neither.
+    """
+    claim = replace(claim, effect=None)
+    reads = list_reads(claim, shape)
+    if not _select_victim_lists(reads):
+        return "", ""
+    absences = read_absences()
+    reads_any_pod = any(
+        read.owner in ("pod", "container") and read.pod is None and not read.is_of_listed_pod for read in reads
+    )
+    by_pod = group_pairs((_name_pod(mention), mention) for mention in list_mentions(claim, shape))
+
+    sought = []
+    for pod, mentions in by_pod.items():
+        if reads_any_pod or not all(_select_victim_lists(mention.lists) for mention in mentions):
+            continue
+        steps = _list_steps([read for mention in mentions for read in mention.lists], absences)
+        if steps and all(pod in absences[step] for step in steps):
+            sought.append(f"pod {pod} did not run in step {' or '.join(steps)}: {absences[steps[-1]][pod].reason}")
+
+    others = []
+    for step in _list_steps(reads, absences)[-1:]:
+        for pod, absence in absences[step].items():
+            if absence.is_unstarted and pod not in by_pod:
+                others.append(f"pod {pod} had not started by the end of step {step}: {absence.reason}")
+    return "; ".join(sought), "; ".join(others)
+
+
+def _name_pod(mention: Mention) -> str:
+    """Return the ``dns`` of ``kube-system/dns`` or ``dns/main``, if that text is compared with a list of a step."""
+    lists = {read.name for read in mention.lists if read.owner == "step"}
+    if not lists:
+        return mention.text
+    parts = mention.text.split("/")
+    return parts[-2] if "killed_containers" in lists and len(parts) > 1 else parts[-1]
+
+
+def _list_recorded(mention: Mention, view: Mapping[str, Any]) -> list[str]:
+    """Return the victims among which a claim looks for a text."""
+    pods: list[str] = []
+    for read in _select_victim_lists(mention.lists):
+        for name, step in view["steps"].items():
+            if read.step in (None, str(name)):
+                pods += step.get(read.name) or ()
+    return pods
+
+
+def _select_victim_lists(reads: Iterable[Read]) -> list[Read]:
+    return [read for read in reads if read.owner == "step" and read.name in VICTIM_LISTS]
+
+
+def _list_steps(reads: Sequence[Read], absences: Absences) -> list[str]:
+    """Return the recorded steps whose victims are read, in their order."""
+    names = {read.step for read in _select_victim_lists(reads)}
+    return [step for step in absences if step in names or None in names]

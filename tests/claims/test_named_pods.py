@@ -1,0 +1,224 @@
+"""Which texts are pods, and which verdicts a pod that did not run decides.
+
+Release 0.15.0 measured the attempt. In its step `low`, looping, agent, large and small were evicted. Before that, dead
+was OOM-killed, big was rejected, and pending found no room. late came afterwards.
+"""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.claims.language import Claim
+from lab.core.model import Verdict
+from lab.experiment.loading import read_experiment
+from lab.results.store import Store
+from lab.runner import claim_check
+from lab.stages import by_name
+from tests.conftest import ROOT
+from tests.helpers.raw import ABSENT, decide, edit_pod
+from tests.helpers.selection import scale_examples
+
+FOLDER = ROOT / "tests/released/0.15.0-names"
+EXPERIMENT = read_experiment(FOLDER)
+(ATTEMPT,) = Store(FOLDER / "results").attempts()
+(VIEW,) = json.loads((FOLDER / "views.json").read_text()).values()
+TOOK_PART = {
+    "start": {"small", "large", "dead", "looping", "dns", "agent"},
+    "arrive": {"small", "large", "looping", "dns", "agent"},
+    "low": {"small", "large", "looping", "dns", "agent"},
+}
+
+
+def judge(*expressions, raw=None):
+    return decide(by_name["steps"], raw or ATTEMPT.raw(), *expressions)
+
+
+def list_errors(text):
+    claim = Claim(id="it", title="It", stage="steps", when="True", predict=text, falsify=f"not ({text})", line=1)
+    return list(claim_check.find_errors([claim], EXPERIMENT))
+
+
+def list_warned(judgement):
+    return {name for name in EXPERIMENT.pods if f"pod {name} " in judgement.warning}
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("'pending' not in steps.low.evicted", "Insufficient memory"),
+        ("'dead' not in steps.low.evicted", "OOMKilled"),
+        ("'big' not in steps.low.ranked", "OutOfcpu"),
+        ("'late' not in steps.low.preempted", "not been created"),
+        ("'dead/main' not in steps.low.killed_containers", "OOMKilled"),
+        ("all(pod != 'dead' for pod in steps.low.killed + steps.low.evicted)", "OOMKilled"),
+        ("all(pod not in steps.low.evicted for pod in ['dns', 'pending'])", "Insufficient memory"),
+        ("all('pending' not in steps[name].evicted for name in steps)", "Insufficient memory"),
+        ("(steps.low.evicted[0] if steps.low.evicted else 'nobody') != 'dead'", "OOMKilled"),
+        ("steps.low.pods[steps.low.evicted[0]].reason == 'Evicted' and 'dead' not in steps.low.evicted", "OOMKilled"),
+    ],
+)
+def test_a_pod_that_did_not_run_has_not_survived(text, reason):
+    survives, does_not = judge(text, f"not ({text})")
+
+    assert (survives.verdict, does_not.verdict) == (Verdict.UNKNOWN, Verdict.FALSIFIED)
+    assert reason in survives.reason
+    assert reason in does_not.warning
+
+
+@pytest.mark.parametrize(
+    ("text", "warned"),
+    [
+        ("'dns' not in steps.low.evicted", {"pending", "big"}),
+        ("'looping' not in steps.arrive.killed", {"pending", "big"}),
+        ("'dead' in steps.start.killed and 'dead' not in steps.low.killed", {"pending", "big"}),
+        ("'pending' not in steps.low.ranked and steps.low.pods.pending.phase == 'Pending'", {"big"}),
+        ("'big' in steps.arrive.rejected and 'big' not in steps.arrive.evicted", {"pending"}),
+        ("'late' not in steps.low.evicted and steps.next.pods.late.phase == 'Running'", {"pending", "big"}),
+        ("not steps.start.evicted", {"pending"}),
+        ("steps.low.pods.large.reason == 'Evicted'", set()),
+    ],
+)
+def test_other_claims_are_warned_only_of_unnamed_pods_that_never_started(text, warned):
+    (judgement,) = judge(text)
+
+    assert judgement.verdict is Verdict.HELD
+    assert list_warned(judgement) == warned
+
+
+def terminate(exit_code):
+    return {"terminated": {"exitCode": exit_code, "reason": "Error"}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "policy", "state", "last_state", "took_part"),
+    [
+        ("initContainer", "Never", {"running": {}}, {}, True),
+        ("initContainer", "Always", terminate(1), {}, True),
+        ("initContainer", "Always", terminate(0), {}, False),
+        ("container", "Always", {"waiting": {"reason": "CrashLoopBackOff"}}, terminate(1), True),
+        ("container", "Always", terminate(0), {}, True),
+        ("container", "OnFailure", terminate(0), {}, False),
+        ("container", "Never", terminate(1), {}, False),
+        ("container", "Always", {"waiting": {"reason": "CreateContainerConfigError"}}, {}, False),
+    ],
+)
+def test_a_pending_pod_takes_part_while_a_container_runs_or_awaits_a_restart(
+    kind, policy, state, last_state, took_part
+):
+    raw = dict(ATTEMPT.raw())
+    status = {"name": "extra", "restartCount": 0, "state": state, "lastState": last_state}
+    fields = {"spec.restartPolicy": policy, f"spec.{kind}s": [{"name": "extra"}], f"status.{kind}Statuses": [status]}
+    edit_pod(raw, "2-pods.json", "pending", fields | {"status.conditions": ABSENT})
+
+    (judgement,) = judge("'pending' not in steps.arrive.killed", raw=raw)
+
+    assert judgement.verdict is (Verdict.HELD if took_part else Verdict.UNKNOWN)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "steps.low.ranked[-1] == 'kube-system/dns'",
+        "'kube-system/agent' in steps.low.evicted",
+        "'dns' not in steps.low.evicted",
+        "'node' not in steps.low.killed",
+        "(steps.low.evicted[-1] if steps.low.evicted else 'nobody') != 'nobody'",
+        "(steps.low.evicted + ['nobody'])[0] != 'nobody'",
+        "(steps.arrive.evicted or ['nobody'])[0] == 'nobody'",
+        "[steps.low.evicted[0], steps.low.pods.looping.reason] == ['looping', 'Evicted']",
+        "steps.low.evicted[-1] in 'large small'",
+        "all(it[0] in steps.low.evicted and steps.low.pods[it[0]].reason == it[1] for it in [['large', 'Evicted']])",
+        "'dead/main' in steps.start.killed_containers",
+    ],
+)
+def test_a_correct_claim_is_planned_and_holds(text):
+    assert list_errors(text) == []
+    assert judge(text)[0].verdict is Verdict.HELD
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        ("'dns' not in steps.low.ranked", "write 'kube-system/dns'"),
+        ("steps.low.ranked[:1] != ['agent']", "write 'kube-system/agent'"),
+        ("'lab/large' not in steps.low.evicted", "write 'large'"),
+        ("'shop/large' not in steps.low.ranked", "write 'large'"),
+        ("'node' not in steps.low.evicted", "has no pod 'node'"),
+        ("steps.low.evicted[0] not in ['larg', 'small']", "has no pod 'larg'"),
+        ("not same(sorted(steps.low.evicted), ['larg'])", "has no pod 'larg'"),
+    ],
+)
+def test_the_plan_gives_the_spelling_of_the_list(text, advice):
+    (error,) = list_errors(text)
+
+    assert advice in error
+
+
+@pytest.mark.parametrize(
+    ("text", "spelling"),
+    [
+        ("'dns' not in steps.low.ranked", "'kube-system/dns'"),
+        ("'agent' not in steps.low.evicted", "'kube-system/agent'"),
+        ("'lab/large' not in steps.low.evicted", "'large'"),
+    ],
+)
+def test_a_pod_that_the_list_has_in_another_spelling_is_not_taken_for_absent(text, spelling):
+    (judgement,) = judge(text)
+
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert spelling in judgement.reason
+
+
+def test_a_killed_pod_of_another_namespace_is_named():
+    """Release 0.16.2 listed its UID."""
+    raw = dict(ATTEMPT.raw())
+    edit_pod(raw, "1-pods.json", "dead", {"metadata.namespace": "shop"})
+    del raw["1-changes.json"], raw["1-lifecycle.log"]
+
+    (judgement,) = judge("steps.start.killed_containers == ['shop/dead/main']", raw=raw)
+
+    assert judgement.verdict is Verdict.HELD
+
+
+FORMS = [
+    "{pod!r} in {victims}",
+    "{pod!r} not in {victims}",
+    "list({victims})[:1] == [{pod!r}]",
+    "any(name == {pod!r} for name in {victims})",
+    "all(name not in {victims} for name in [{pod!r}])",
+    "({victims}[0] if {victims} else 'nobody') == {pod!r}",
+    "(list({victims}) + ['nobody'])[-1] in ['nobody', {pod!r}]",
+    "[len({victims}), steps.{step}.answer] == [0, 'accepted']",
+    "len({victims}) > 1",
+]
+
+
+@st.composite
+def conditions(draw):
+    """Return a condition, with the step and the pod that it looks for, if any."""
+    step = draw(st.sampled_from(list(TOOK_PART)))
+    victims = f"steps.{step}.{draw(st.sampled_from(['evicted', 'ranked', 'killed']))}"
+    name = draw(st.sampled_from(EXPERIMENT.pods))
+    namespace = EXPERIMENT.cases[name].namespace
+    pod = name if namespace == "lab" else f"{namespace}/{name}"
+    form = draw(st.sampled_from(FORMS))
+    return form.format(pod=pod, victims=victims, step=step), step, name if "{pod!r}" in form else None
+
+
+@settings(max_examples=scale_examples(200))
+@given(st.lists(conditions(), min_size=1, max_size=3), st.sampled_from([" and ", " or "]))
+def test_a_verdict_of_0_15_0_stays_unless_it_rests_on_an_absent_pod(parts, operator):
+    """Python evaluates the claim on the values that 0.15.0 itself has read."""
+    text = operator.join(f"({condition})" for condition, _, _ in parts)
+    steps = SimpleNamespace(**{name: SimpleNamespace(**step) for name, step in VIEW["steps"].items()})
+    holds = eval(text, {"steps": steps})
+    sought = {pod for _, _, pod in parts if pod}
+    absent = sought - {pod for _, step, pod in parts if pod in TOOK_PART[step]}
+
+    (judgement,) = judge(text)
+
+    assert list_errors(text) == []
+    assert judgement.verdict is ((Verdict.UNKNOWN if absent else Verdict.HELD) if holds else Verdict.FALSIFIED)
