@@ -4,46 +4,27 @@ Each value of the plain cluster becomes a claim, which the lab judges on the sam
 folders.
 """
 
-import os
 import re
-import time
 from collections import Counter
 from dataclasses import dataclass, replace
 
 import pytest
 import yaml
 
-from lab.cli.setup import make_lab
-from lab.core.model import Cell, Judgement, UsageError, Verdict
-from lab.experiment.loading import assemble_experiment, read_experiment
-from lab.nodes.contract import NodeOptions
-from lab.runner.attempt import store_attempt
-from lab.runner.cell_run import CellRun
-from lab.runner.confinement import Confinement
-from lab.runner.plan import Plan, new_run_id
+from lab.core.model import Judgement, UsageError, Verdict
+from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from lab.stages import by_name
-from lab.stages.common.contract import Options
-from tests.conftest import NEWEST
 from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_pod_spec
+from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
 from tests.e2e.plain_cluster import collect_outcomes
-from tests.helpers.own_core import confine
 
 pytestmark = pytest.mark.scenario
 
-SEED = int(os.environ.get("LAB_TEST_SEED", "1"))
 FOLDERS = generate(SEED, 30)
 IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 7, 19, 20, 10)]
 """One folder for each theme, in the order of the themes. They also have every layout."""
 STAGES = ("class", "kernel", "quota")
-CELL = Cell(distro="upstream", version=NEWEST)
-PLAN = Plan(
-    run_id=new_run_id(),
-    cells=(CELL,),
-    stages=tuple(by_name[name] for name in STAGES),
-    options=Options(quick=True),
-    seed=SEED,
-)
+PLAN = build_plan(*STAGES)
 REQUIRED_CASES = {
     *KINDS,
     *("Guaranteed", "Burstable", "BestEffort", "admitted", "refused"),
@@ -78,10 +59,7 @@ class Comparison:
 
     def format_claim(self, name):
         expected = self.expression if self.expected is None else repr(self.expected)
-        condition = f"{self.expression} == {expected}"
-        claim = {"id": name, "stage": self.stage, "title": name, "when": "True"}
-        claim |= {"predict": condition, "falsify": f"not ({condition})"}
-        return f"```yaml\n{yaml.safe_dump(claim)}```\n"
+        return format_claim(name, self.stage, f"{self.expression} == {expected}")
 
     def describe(self):
         plain = f"{self.stage}: {self.expression} is {self.expected!r} ({self.rejection or 'it runs'})"
@@ -130,44 +108,15 @@ def write_folder(path, folder, workloads, comparisons):
     (path / "CLAIM.md").write_text("\n".join(claims))
 
 
-def measure(lab, cluster):
-    """Return the verdicts by claim, and clear the lab's namespaces for the next folder."""
-    run = CellRun(CELL, PLAN.stages, PLAN, lab)
-    run.cluster = cluster
-    # The node keeps the core that its fixture has reserved.
-    run.confinement = Confinement(None, 2)
-    readings = [store_attempt(stage, run) for stage in PLAN.stages]
-    for namespace in ("lab", "lab-quota"):
-        kinds = "pods,limitranges,resourcequotas"
-        cluster.kubectl.call("delete", kinds, "-n", namespace, "--all", "--force", "--wait=false")
-    return {judgement.claim: judgement for reading in readings for judgement in reading.judgements}
-
-
 def select_first_namespace(folder):
     namespace = folder.get_namespace(folder.workloads[0])
     return [workload for workload in folder.workloads if folder.get_namespace(workload) == namespace]
 
 
 @pytest.fixture(scope="module")
-def load_lab(cache, artifacts):
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("LAB_CACHE", str(cache))
-        yield lambda experiment: make_lab(experiment, "local", NodeOptions(), None, artifacts)
-
-
-@pytest.fixture(scope="module")
 def cluster(load_lab, tmp_path_factory):
-    """A cluster with all default controllers."""
-    lab = load_lab(assemble_experiment(tmp_path_factory.mktemp("empty"), {}, {}))
-    files = lab.kubernetes.prepare(CELL, "local")
-    with (
-        lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
-        confine(node.machine_pid),
-    ):
-        node.set_up()
-        installed = lab.kubernetes.install(node, CELL)
-        installed.extend(with_services=False, is_for_work=False)
-        yield installed.read_again()
+    with start_cluster(load_lab, tmp_path_factory.mktemp("empty"), {}) as started:
+        yield started
 
 
 @pytest.fixture(scope="module")
@@ -201,7 +150,7 @@ def compare(cluster, outcomes, load_lab, tmp_path_factory):
         except UsageError:
             # Follow the advice of the refusal. The pods of one namespace must not be refused.
             lab, comparisons = plan(folder, select_first_namespace(folder))
-        judgements = measure(lab, cluster)
+        judgements = measure(PLAN, lab, cluster)
         compared[folder.name] = [replace(entry, judgement=judgements[name]) for name, entry in comparisons.items()]
         return compared[folder.name]
 

@@ -1,0 +1,91 @@
+"""Small experiments in which workloads of every kind meet Pod Security, a small node and one shortage of memory."""
+
+import random
+from dataclasses import dataclass
+
+from tests.e2e.generated_folders import KINDS, build_object, build_workload
+
+VICTIM_MIB = 350
+TARGET_MIB = 2250
+KUBELET = {
+    "evictionHard": {"memory.available": "2400Mi"},
+    "evictionSoft": {"memory.available": "2850Mi"},
+    "evictionSoftGracePeriod": {"memory.available": "1h"},
+    "evictionPressureTransitionPeriod": "1s",
+}
+"""One eviction ends the shortage. The soft threshold then keeps the node under pressure until the hog is stopped."""
+LEVELS = {
+    "open": {"warn": "restricted", "audit": "restricted"},
+    "baseline": {"enforce": "baseline"},
+    "restricted": {"enforce": "restricted", "enforce-version": "latest"},
+}
+RESTRICTED = {
+    "runAsNonRoot": True,
+    "runAsUser": 1000,
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
+
+
+@dataclass(frozen=True)
+class StepsFolder:
+    """The ``early`` workloads are created before the shortage, and the ``late`` ones while the node is tainted."""
+
+    name: str
+    namespaces: list
+    early: list
+    late: list
+    victim: str
+
+
+def build_spec(container=(), **spec):
+    return {"containers": [{"name": "app", "image": "example.invalid/app:1", **dict(container)}], **spec}
+
+
+def list_roles(rng, number):
+    """Return the namespace and the pod of each early workload. The victim is the first."""
+    small = {"resources": {"requests": {"memory": f"{rng.randint(32, 64)}Mi"}}}
+    violations = [
+        ("restricted", build_spec(small)),
+        ("baseline", build_spec(small, hostNetwork=True)),
+        ("baseline", build_spec({"ports": [{"containerPort": 80, "hostPort": 8080}]})),
+        ("restricted", build_spec({"securityContext": RESTRICTED | {"capabilities": {}}})),
+        ("baseline", build_spec(volumes=[{"name": "logs", "hostPath": {"path": "/var/log"}}])),
+    ]
+    too_large = rng.choice([{"memory": "2Gi"}, {"cpu": "3"}])
+    return {
+        "victim": (rng.choice(["open", "baseline"]), build_spec()),
+        "plain": ("open", build_spec(small)),
+        "modest": ("baseline", build_spec(small)),
+        "locked": ("restricted", build_spec(small | {"securityContext": RESTRICTED})),
+        "forbidden": violations[number % len(violations)],
+        "large": (rng.choice(["open", "baseline"]), build_spec({"resources": {"requests": too_large}})),
+    }
+
+
+def build_folder(rng, number):
+    name = f"s{number:02}"
+    namespaces = []
+    for suffix, modes in LEVELS.items():
+        namespace = build_object("v1", "Namespace", f"{name}-{suffix}")
+        namespace["metadata"]["labels"] = {f"pod-security.kubernetes.io/{mode}": value for mode, value in modes.items()}
+        namespaces.append(namespace)
+    # The controller would replace an evicted DaemonSet's pod on the same node, which causes a second shortage.
+    others = [kind for kind in KINDS if kind != "DaemonSet"]
+    victim_kind = others[number % len(others)]
+    kinds = [victim_kind, *rng.sample([kind for kind in KINDS if kind != victim_kind], len(KINDS) - 1)]
+    early = [
+        build_workload(kind, f"{name}-{role}", f"{name}-{suffix}", spec)
+        for kind, (role, (suffix, spec)) in zip(kinds, list_roles(rng, number).items(), strict=True)
+    ]
+    late = [
+        build_workload("DaemonSet", f"{name}-agent", f"{name}-baseline", build_spec()),
+        build_workload(rng.choice(others), f"{name}-newcomer", f"{name}-open", build_spec()),
+    ]
+    return StepsFolder(name, namespaces, early, late, victim=f"{name}-victim")
+
+
+def generate(seed, count):
+    rng = random.Random(seed)
+    return [build_folder(rng, number) for number in range(count)]

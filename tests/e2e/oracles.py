@@ -1,0 +1,60 @@
+"""What the tests that compare the lab with plain kubectl have in common: one node, on which both run."""
+
+import os
+import time
+from contextlib import contextmanager
+
+import yaml
+
+from lab.core.model import Cell
+from lab.experiment.loading import assemble_experiment
+from lab.runner.attempt import store_attempt
+from lab.runner.cell_run import CellRun
+from lab.runner.confinement import Confinement
+from lab.runner.plan import Plan, new_run_id
+from lab.stages import by_name
+from lab.stages.common.contract import Options
+from tests.conftest import NEWEST
+from tests.helpers.own_core import confine
+
+SEED = int(os.environ.get("LAB_TEST_SEED", "1"))
+CELL = Cell(distro="upstream", version=NEWEST)
+
+
+def build_plan(*stages):
+    selected = tuple(by_name[name] for name in stages)
+    return Plan(run_id=new_run_id(), cells=(CELL,), stages=selected, options=Options(quick=True), seed=SEED)
+
+
+def format_claim(name, stage, condition):
+    claim = {"id": name, "stage": stage, "title": name, "when": "True"}
+    claim |= {"predict": condition, "falsify": f"not ({condition})"}
+    return f"```yaml\n{yaml.safe_dump(claim)}```\n"
+
+
+@contextmanager
+def start_cluster(load_lab, folder, kubelet):
+    """Yield a cluster with all default controllers."""
+    lab = load_lab(assemble_experiment(folder, {}, {}))
+    files = lab.kubernetes.prepare(CELL, "local")
+    with (
+        lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
+        confine(node.machine_pid),
+    ):
+        node.set_up()
+        installed = lab.kubernetes.install(node, CELL, kubelet)
+        installed.extend(with_services=False, is_for_work=False)
+        yield installed.read_again()
+
+
+def measure(plan, lab, cluster):
+    """Return the verdicts by claim, and clear the lab's namespaces for the next folder."""
+    run = CellRun(CELL, plan.stages, plan, lab)
+    run.cluster = cluster
+    # The node keeps the core that its fixture has reserved.
+    run.confinement = Confinement(None, 2)
+    readings = [store_attempt(stage, run) for stage in plan.stages]
+    for namespace in ("lab", "lab-quota"):
+        kinds = "pods,limitranges,resourcequotas"
+        cluster.kubectl.call("delete", kinds, "-n", namespace, "--all", "--force", "--wait=false")
+    return {judgement.claim: judgement for reading in readings for judgement in reading.judgements}
