@@ -1,4 +1,4 @@
-"""The feature gates that releases have locked, for plans and for k3s, which have no binary to ask.
+"""The feature gates that releases have locked or lack, for plans and for k3s, which have no binary to ask.
 
 For a gate that is not listed, and for alpha, beta and custom builds, a run asks the upstream binary. With k3s, such a
 gate fails only at startup.
@@ -12,6 +12,7 @@ from pathlib import Path
 
 from lab.core.model import Cell, Gate, UsageError
 from lab.core.version import Version
+from lab.rules.qos import CLASS_GATES, FIX_GATE
 
 LOCKED_GATES: Mapping[str, Mapping[str, bool]] = tomllib.loads(
     (Path(__file__).parent / "locked_gates.toml").read_text()
@@ -37,6 +38,17 @@ def check_not_locked(gates: Iterable[Gate], cell: Cell) -> None:
     for gate in gates:
         if find_locked_value(gate.name, cell) not in (None, gate.enabled):
             raise UsageError(explain_lock(gate, cell.version))
+
+
+def check_fix_exists(cell: Cell) -> None:
+    """Raise UsageError if a cell sets the gate of the article's fix on a release before it. A build may backport it."""
+    for gate in cell.gates:
+        if gate.name == FIX_GATE and cell.minor < CLASS_GATES[FIX_GATE] and not cell.is_custom_build:
+            first = f"1.{CLASS_GATES[FIX_GATE]}"
+            raise UsageError(
+                f"{cell.version} has no feature gate {FIX_GATE}, which came with {first}: "
+                f"to set it on one version only, use --gate-leg {first}:{gate}"
+            )
 
 
 def explain_lock(gate: Gate, version: str) -> str:

@@ -10,9 +10,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from lab.core.model import Cell
+from lab.experiment.model import Experiment
 from lab.results.choice import Facts, get_facts
+from lab.results.edits import name_edits
 from lab.results.identity import revisions
-from lab.results.identity.compare import Identity, IdentityDifference, name_inputs
+from lab.results.identity.compare import Identity, IdentityDifference
 from lab.results.reading import Reading
 
 
@@ -49,13 +51,14 @@ class Standing:
     needs_run: bool = True
     """Whether it lacks a result, and a run with today's files could give one. ``--missing`` measures exactly these."""
 
-    def explain(self) -> str:
+    def explain(self, experiment: Experiment) -> str:
         """Return the state in a few words."""
         if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims and not self.attempt.problem:
             return "a claim is new or has changed"
+        if self.state is State.CHANGED and self.attempt:
+            return f"changed: {name_edits(self.changes, [self.attempt], experiment)}"
         texts = {
             State.MISSING: "not measured yet",
-            State.CHANGED: f"changed: {name_inputs(self.changes)}",
             State.FAILED: "failed, or a verdict is unknown",
             State.OTHER_RELEASE: "from another release of the lab, or another setup of its nodes",
         }

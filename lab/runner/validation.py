@@ -14,7 +14,7 @@ from lab.experiment import isolation, upgrade_path
 from lab.experiment.images import list_sources
 from lab.experiment.model import Experiment
 from lab.kubernetes.download import DownloadError
-from lab.kubernetes.locked_gates import check_not_locked
+from lab.kubernetes.locked_gates import check_fix_exists, check_not_locked
 from lab.kubernetes.releases import explain_missing_release, is_known_release
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
@@ -123,6 +123,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
         checks.append(partial(lab.provider.check_commands_allowed, commands))
     planned_steps = experiment.steps if has_steps else ()
     for cell in plan.cells:
+        checks.append(partial(check_fix_exists, cell))
         checks.append(partial(check_not_locked, cell.gates, cell))
         checks.append(partial(_check_locked_gates, cell, "kubelet", experiment))
         for step in planned_steps:

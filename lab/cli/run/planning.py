@@ -163,7 +163,7 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
         lines.append(f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
     labels = [cell.label for cell in plan.cells]
     running = [stage.name for stage in plan.stages]
-    lines += _describe_missing(missing) or [f"{', '.join(labels)}: {', '.join(running)}"]
+    lines += _describe_missing(missing, lab) or [f"{', '.join(labels)}: {', '.join(running)}"]
     lines.append(describe_cost(lab, cost))
     skipped = [claim for claim in lab.claims.claims if claim.stage not in running]
     if skipped and not missing:
@@ -178,9 +178,9 @@ def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] =
     return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
 
 
-def _describe_missing(missing: Sequence[Standing]) -> list[str]:
+def _describe_missing(missing: Sequence[Standing], lab: Lab) -> list[str]:
     """Return lines such as ``v1.36.5, v1.37.1: cpu, eviction (not measured yet)``."""
-    by_reason = group_pairs(((standing.cell.label, standing.explain()), standing.stage) for standing in missing)
+    by_reason = group_pairs(((entry.cell.label, entry.explain(lab.experiment)), entry.stage) for entry in missing)
     by_text = group_pairs((f"{', '.join(stages)} ({reason})", label) for (label, reason), stages in by_reason.items())
     return [f"{', '.join(labels)}: {text}" for text, labels in by_text.items()]
 
