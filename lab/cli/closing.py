@@ -10,7 +10,8 @@ from lab.report.article import reproduction
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.ending.opening import format_opening
-from lab.report.ending.tables import TextTable, build_verdicts_table
+from lab.report.ending.tables import build_verdicts_table
+from lab.report.kinds import describe_further_kinds
 from lab.report.versions import explain_gates
 from lab.terminal import console
 
@@ -19,10 +20,19 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
     """Print the answer, its table and what did not hold. For the article they fit on one screen."""
     opening = format_opening(analysis)
     console.show(f"\n{opening}\n" if opening else "", "bold")
-    show_tables(build_effects_tables(analysis, news))
-    if footnotes := news.list_footnotes(analysis):
-        console.show("\n".join([*footnotes, ""]))
-    show_tables([build_verdicts_table(analysis, with_held=with_held, with_values=with_values)])
+    footnotes = news.list_footnotes(analysis)
+    for header, rows in build_effects_tables(analysis, news):
+        if rows:
+            console.show_table(header, rows, has_margin=False)
+            console.show("")
+    if footnotes:
+        console.show("\n".join(footnotes))
+    header, rows = build_verdicts_table(analysis, with_held=with_held, with_values=with_values)
+    if rows:
+        if footnotes:
+            console.show("")
+        console.show_table(header, rows)
+        console.show("")
     if not with_held:
         for text in filter(None, map(analysis.describe_missed_effect, analysis.claims)):
             console.show(strip_markup(text))
@@ -34,30 +44,31 @@ def show_answer(analysis: Analysis, news: News, *, with_held: bool, with_values:
         console.show(f"The stage {text}")
 
 
-def show_kinds(analyses: Sequence[Analysis], *, with_held: bool) -> None:
-    """Print the answer of each kind of node, under its name."""
-    for position, analysis in enumerate(analyses):
-        if position:
+def show_stored(analyses: Sequence[Analysis], *, with_held: bool) -> None:
+    """Print the answer of the first kind of node, and what the others add."""
+    for analysis in analyses[:1]:
+        _show_kind(analysis, with_held=with_held)
+    show_further_kinds(analyses[:1], analyses)
+
+
+def show_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysis]) -> None:
+    """Print a line for each of the user's other kinds of node. ``--verbose`` adds their tables."""
+    for line in describe_further_kinds(shown, analyses):
+        console.show(strip_markup(line))
+    kinds = [analysis.group.facts for analysis in shown]
+    for other in analyses if console.is_verbose() else ():
+        if not (other.group.is_reference or other.group.is_superseded or other.group.facts in kinds):
             console.show("")
-        console.show(f"{analysis.describe_run()}:")
-        show_answer(analysis, News(), with_held=with_held)
-        console.show(format_totals(analysis))
+            _show_kind(other, with_held=False)
 
 
-def select_kinds(analyses: Sequence[Analysis]) -> list[Analysis]:
-    """Return the main analysis of each of the user's kinds of node."""
-    return [analysis for analysis in analyses if not (analysis.group.is_reference or analysis.group.is_superseded)]
+def _show_kind(analysis: Analysis, *, with_held: bool) -> None:
+    console.show(f"{analysis.describe_run()}:")
+    show_answer(analysis, News(), with_held=with_held)
+    console.show(format_totals(analysis))
 
 
 def format_totals(analysis: Analysis) -> str:
     """Return which of the article's findings were reproduced, and the counts of the verdicts."""
     reproduced = strip_markup(" ".join(reproduction.list_sentences(analysis)))
     return f"{reproduced}\n{analysis.count()}.".lstrip()
-
-
-def show_tables(tables: Sequence[TextTable]) -> None:
-    """Print the tables that have rows."""
-    for header, rows in tables:
-        if rows:
-            console.show_table(header, rows)
-            console.show("")

@@ -60,7 +60,7 @@ def summary(
         analyses, grid = reader.read_analyses(store, migrate=not check)
     except Refusal as refusal:
         if not (check or as_json):
-            closing.show_kinds(closing.select_kinds(refusal.analyses), with_held=False)
+            closing.show_stored(refusal.analyses, with_held=False)
         raise
     if check:
         return _check_summary(store, analyses, grid)
@@ -122,14 +122,13 @@ def _show_conclusion(analyses: Sequence[Analysis], grid: ResultGrid[Reading], re
     if not analyses:
         console.show("No results yet.")
         return
-    shown = closing.select_kinds(analyses) or analyses[:1]
-    closing.show_kinds(shown, with_held=not article.is_bundled_text(reader.claims.text))
+    closing.show_stored(analyses, with_held=not article.is_bundled_text(reader.claims.text))
     lines = []
-    for other in analyses:
-        if any(other is analysis for analysis in shown):
-            continue
-        origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
-        lines.append(f"{origin} {other.count()}.")
+    for other in analyses[1:]:
+        if other.group.is_superseded:
+            lines.append(f"{other.describe_release()} {other.count()}.")
+        elif other.group.is_reference and (console.is_verbose() or not analyses[0].has_other_kinds):
+            lines.append(f"{other.describe_run()}: {other.count()}.")
     lines += describe_omissions(grid)
     lines.append(f"Summary: {store.root / 'summary.md'}")
     console.show("\n".join(lines))

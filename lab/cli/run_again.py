@@ -54,7 +54,7 @@ def advise(grid: ResultGrid[Reading], flags: Flags, run: FinishedRun | None) -> 
         provider = find_provider(rerun.provider)
         if provider.is_rented:
             lines.append(_RENTS.format(nodes=provider.title.lower()))
-        lines += [_state_purpose(grid), _fold_command(_complete_arguments(rerun, flags, run))]
+        lines += [_state_purpose(grid), format_rerun(rerun, flags, run, "--missing")]
     return lines
 
 
@@ -66,15 +66,15 @@ def _state_purpose(grid: ResultGrid[Reading]) -> str:
     return "To give all versions the same inputs, run:"
 
 
-def _complete_arguments(rerun: Rerun, flags: Flags, run: FinishedRun | None) -> list[str]:
-    """Add what a report must not have: the user's paths and addresses."""
+def format_rerun(rerun: Rerun, flags: Flags, run: FinishedRun | None, *words: str) -> str:
+    """Return a command with what a report must not have: the user's paths and addresses."""
     kept = Flags(results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
     options = None
     if run and run.had_kind_of(rerun):
         kept = replace(kept, dask=flags.dask, parallel=flags.parallel)
         options = run.nodes.given
     folder = [str(flags.folder)] if flags.folder else []
-    return ["run", *folder, *rerun.list_arguments("--missing", *_list_flags(kept), options=options)]
+    return _fold_command(["run", *folder, *rerun.list_arguments(*words, *_list_flags(kept), options=options)])
 
 
 def narrow(flags: Flags, stages: Sequence[str]) -> Flags:

@@ -14,22 +14,31 @@ from typing import Any, NamedTuple
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core import node_scripts
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report.article import claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
-from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly, name_in_sentence
+from lab.report.versions import (
+    REFERENCE,
+    describe_gates_in_sentence,
+    join_names,
+    name_cells,
+    name_exactly,
+    name_in_sentence,
+)
 from lab.results.choice import get_sort_key
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.revisions import RevisionChange
 from lab.results.reading import SUBSTITUTED_KEYS, Reading
-from lab.results.tables import Group, StageTable, name_kind
+from lab.results.standing import Standing
+from lab.results.tables import Group, StageTable, get_question, name_kind
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
 PLACEHOLDER = "-"
+ELSEWHERE = "see below"
 MAX_REASON_CHARS = 200
 MAX_UNKNOWN_CHARS = 300
 """The reason for an UNKNOWN ends with what to do."""
@@ -103,6 +112,15 @@ class Analysis:
     def has_other_kinds(self) -> bool:
         """Whether its owner also has results from another kind of node."""
         return any(group.facts != self.group.facts for group in self.groups_of_owner)
+
+    @property
+    def kind(self) -> str:
+        """The name of its kind of node, with no more facts than tell it from the owner's other kinds."""
+        facts = self.group.facts
+        others = [group.facts for group in self.groups_of_owner if group.facts != facts]
+        rivals = [other for other in others if other.get("provider") == facts.get("provider")]
+        own = {name: value for name, value in facts.items() if any(other.get(name) != value for other in rivals)}
+        return name_kind(own | {"provider": facts.get("provider", "unknown")})
 
     @property
     def plain_cells(self) -> list[Cell]:
@@ -338,6 +356,13 @@ class Analysis:
         texts = [self._evaluate(claim, cell, views.get(cell.name)) for cell in cells]
         return EffectRow(claim=claim, label=claim.effect.label, stage=claim.stage, texts=texts)
 
+    def word_effect(self, text: str, cell: Cell, stage: str) -> str:
+        """Return a value for the first table, which must not call a stage unmeasured that other nodes have."""
+        question = get_question(Standing(cell=cell, stage=stage))
+        others = self.groups_of_owner[1:]
+        is_elsewhere = text == NOT_MEASURED and any(question in group.list_answered() for group in others)
+        return ELSEWHERE if is_elsewhere else text
+
     def _evaluate(self, claim: Claim, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
         key = claim, cell, id(view)
         if key not in self._effects:
@@ -366,12 +391,14 @@ class Analysis:
             return f"`{claim.id}` missed its prediction (`{claim.predict}`), but the effect is there: {size}."
         return f"`{claim.id}` missed its prediction. {row.label}: {size}."
 
+    def count_verdicts(self) -> Counter[Verdict | None]:
+        """Count each claim once, with its worst verdict."""
+        by_claim = self.judgements().values()
+        return Counter(get_worst(judgement.verdict for judgement in by_cell.values()) for by_cell in by_claim)
+
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
-        verdicts: Counter[Verdict | None] = Counter()
-        for by_cell in self.judgements().values():
-            worst = get_worst(judgement.verdict for judgement in by_cell.values())
-            verdicts[worst] += 1
+        verdicts = self.count_verdicts()
         total = verdicts.total()
         parts = [f"{verdicts[Verdict.HELD]} held"]
         if missed := verdicts[Verdict.MISSED]:
@@ -385,7 +412,15 @@ class Analysis:
         is_part = self.is_partial or self.has_other_kinds or self.group.is_superseded
         if unmeasured and not (is_part or self.supplements_own_results):
             parts.append(f"{unmeasured} more not measured")
-        return f"{count(total, 'claim')}: {', '.join(parts)}"
+        place = f" on {self.kind}" if self.has_other_kinds else ""
+        return f"{count(total, 'claim')}{place}: {', '.join(parts)}"
+
+    def name_stages(self, attempts: Iterable[Reading]) -> str:
+        """Name some of its attempts: ``class, kernel on 1.34 and 1.37, and cpu on 1.34``."""
+        cells = group_pairs((attempt.stage, attempt.cell) for attempt in attempts)
+        stages = [stage for stage in self.measured_stages if stage in cells]
+        by_versions = group_pairs((name_cells(cells[stage], self.group.cells), f"`{stage}`") for stage in stages)
+        return ", and ".join(f"{', '.join(names)} on {versions}" for versions, names in by_versions.items())
 
     def list_remarks(self) -> list[Remark]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""

@@ -24,23 +24,18 @@ def build_frame(grid: ResultGrid[Reading], stages: Mapping[str, Stage]) -> pd.Da
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
     If any value came with the lab, the last column is ``reference``.
     """
-    columns: dict[str, list[object]] = {name: [] for name in COLUMNS}
-    has_several_tables = _has_several_tables(grid)
-    has_reference = any(group.is_reference for group in grid.groups)
+    frames = []
     for group in grid.groups:
         for table in group.tables.values():
-            values = list_values(table.attempts, stages)
-            for name in COLUMNS:
-                columns[name].extend(_escape(value) for value in values[name])
-            if has_several_tables:
-                environment = format_facts({**group.facts, **table.setup})
-                inputs = table.inputs
-                columns.setdefault("environment", []).extend([environment] * len(values))
-                columns.setdefault("inputs", []).extend([inputs] * len(values))
-            if has_reference:
-                columns.setdefault("reference", []).extend([str(group.is_reference).lower()] * len(values))
-    # Without the dtype, a column of integers and None would become floats.
-    return pd.DataFrame(columns, dtype=object)
+            environment = format_facts({**group.facts, **table.setup})
+            origin = {"environment": environment, "inputs": table.inputs, "reference": str(group.is_reference).lower()}
+            frames.append(list_values(table.attempts, stages, _escape).assign(**origin))
+    columns = list(COLUMNS)
+    if _has_several_tables(grid):
+        columns += ["environment", "inputs"]
+    if any(group.is_reference for group in grid.groups):
+        columns.append("reference")
+    return pd.concat(frames, ignore_index=True)[columns] if frames else pd.DataFrame(columns=columns)
 
 
 def _has_several_tables(grid: ResultGrid[Reading]) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields
 
 import pandas as pd
@@ -14,7 +14,9 @@ from lab.stages.common.declarations import Value
 FIELDS = [field.name for field in fields(Value)]
 
 
-def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
+def list_values(
+    attempts: Sequence[Reading], stages: Mapping[str, Stage], convert: Callable[[object], object] = lambda value: value
+) -> pd.DataFrame:
     """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`.
 
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
@@ -25,5 +27,5 @@ def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.
             continue
         for value in stages[attempt.stage].values(attempt.observation):
             attributes = [getattr(value, name) for name in FIELDS]
-            rows.append((attempt.cell.name, attempt.stage, *attributes))
+            rows.append([convert(item) for item in (attempt.cell.name, attempt.stage, *attributes)])
     return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.nodes import PROVIDERS, find_provider
-from lab.results.choice import Stored, get_facts, get_sort_key, rank
+from lab.results.choice import Stored, get_choice_key, get_facts, get_sort_key, rank
 from lab.results.grid import ResultGrid
 from lab.results.identity.compare import FLAG_BY_INPUT
 from lab.results.identity.stored import has_upgrade_path
@@ -97,6 +97,8 @@ def plan_missing(grid: ResultGrid[Stored]) -> list[Rerun]:
     by_kind = group_pairs((get_facts(attempt), attempt) for attempt in user_attempts)
     wanted = [standing for standing in grid.standings if standing.needs_run and standing.kind in by_kind]
     wanted = [standing for standing in wanted if standing.attempt is None or can_repeat(standing.attempt)]
+    better = grid.find_better_kinds()
+    wanted = [entry if entry.changes else replace(entry, kind=better.get(entry.kind, entry.kind)) for entry in wanted]
     reruns = []
     for (kind, stage), cells in group_pairs(((entry.kind, entry.stage), entry.cell) for entry in wanted).items():
         table = [attempt for attempt in by_kind[kind] if attempt.stage == stage]
@@ -112,6 +114,18 @@ def plan_reruns(attempts: Iterable[Attempt]) -> list[Rerun]:
     ranked = sorted(filter(can_repeat, attempts), key=rank)
     tables = group_pairs(((get_facts(attempt), attempt.stage), attempt) for attempt in ranked)
     return _merge([_plan_stage(table) for table in tables.values()], fills_gaps=False)
+
+
+def plan_return(grid: ResultGrid[Stored], attempts: Sequence[Attempt]) -> list[Rerun]:
+    """Return the runs after which the flags of those attempts that a trial has displaced are in the tables again."""
+    displaced = {trial.path for trial in grid.trials}
+    reruns = []
+    for attempt in attempts:
+        if attempt.path in displaced:
+            table = [other for other in grid.chosen if get_choice_key(other)[:2] == get_choice_key(attempt)[:2]]
+            cells = [other.cell for other in table if not other.is_reference]
+            reruns.append(replace(_plan_stage([attempt]), cells=cells))
+    return _merge(list({rerun.stages[0]: rerun for rerun in reruns}.values()), fills_gaps=False)
 
 
 def advise_reruns(reruns: Sequence[Rerun], *flags: str) -> str:

@@ -23,7 +23,6 @@ from typing import Generic, cast
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
-from lab.core.version import Version
 from lab.experiment.model import Experiment
 from lab.results.choice import (
     Candidate,
@@ -40,7 +39,7 @@ from lab.results.identity.compare import Identity, compare
 from lab.results.identity.stored import has_upgrade_path
 from lab.results.reading import Reading
 from lab.results.standing import Standing, State, assess
-from lab.results.tables import Group, form_groups
+from lab.results.tables import Group, form_groups, get_question
 from lab.stages import by_name, list_default_names
 
 
@@ -115,17 +114,27 @@ class ResultGrid(Generic[Stored]):
         """The user's entries. A stage of a version needs a run only if no kind of node has it, and only on one."""
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
-        covered = {_get_question(standing) for standing in measured if not standing.needs_run}
+        covered = {get_question(standing) for standing in measured if not standing.needs_run}
         standings = []
         for standing in measured:
-            is_spare = _get_question(standing) in covered
+            is_spare = get_question(standing) in covered
             standings.append(replace(standing, needs_run=False) if is_spare else standing)
-            covered.add(_get_question(standing))
+            covered.add(get_question(standing))
         for gap in self._list_gaps(user_groups):
-            is_elsewhere = _get_question(gap) in covered
+            is_elsewhere = get_question(gap) in covered
             standings.append(replace(gap, state=State.ELSEWHERE, needs_run=False) if is_elsewhere else gap)
-            covered.add(_get_question(gap))
+            covered.add(get_question(gap))
         return standings
+
+    def find_better_kinds(self) -> dict[Facts, Facts]:
+        """Map each kind of node on which a stage has failed to another of its provider on which that has worked."""
+
+        def identify(standing: Standing) -> tuple[object, ...]:
+            return dict(standing.kind).get("provider"), standing.cell, standing.stage
+
+        worked = {identify(standing): standing.kind for standing in self.standings if standing.state is State.CURRENT}
+        failed = [standing for standing in self.standings if standing.state is State.FAILED]
+        return {standing.kind: worked[identify(standing)] for standing in failed if identify(standing) in worked}
 
     def _list_gaps(self, groups: Sequence[Group]) -> list[Standing]:
         attempts = [attempt for group in groups for attempt in group.attempts]
@@ -163,11 +172,6 @@ class ResultGrid(Generic[Stored]):
         candidates = self.candidates.get(get_choice_key(attempt), ())
         earlier = (other.attempt for other in candidates if rank(other.attempt) > rank(attempt))
         return next((other for other in earlier if not other.is_reference), None)
-
-
-def _get_question(standing: Standing) -> tuple[object, ...]:
-    """Return what the entries of several kinds of node have in common: v1.37.1+k3s1 is v1.37.1."""
-    return Version.parse(standing.cell.version).plain, standing.cell.changes, standing.stage
 
 
 def build_grid(

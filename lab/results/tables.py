@@ -13,6 +13,7 @@ from itertools import chain, zip_longest
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
+from lab.core.version import Version
 from lab.experiment.model import Experiment
 from lab.results.choice import (
     Candidate,
@@ -164,11 +165,21 @@ class Group:
         """The entries of all stages."""
         return [standing for table in self.tables.values() for standing in table.standings]
 
+    def list_answered(self) -> set[tuple[object, ...]]:
+        """Return the questions to which it has a complete answer that fits today's files."""
+        attempts = [attempt for attempt in self.attempts if not self.tables[attempt.stage].changes]
+        return {get_question(attempt) for attempt in attempts if attempt.is_complete}
+
     @property
     def cells(self) -> list[Cell]:
         """The cells, sorted by version."""
         by_name = {attempt.cell.name: attempt.cell for attempt in self.attempts}
         return sorted(by_name.values(), key=get_sort_key)
+
+
+def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
+    """Return what the entries of several kinds of node have in common: v1.37.1+k3s1 is v1.37.1."""
+    return Version.parse(entry.cell.version).plain, entry.cell.changes, entry.stage
 
 
 def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
@@ -233,4 +244,5 @@ def name_kind(facts: Mapping[str, str]) -> str:
         parts.append("1 CPU" if cpus == "1" else f"{cpus} CPUs")
     if memory := facts.get("memory_class"):
         parts.append(memory)
-    return f"{facts.get('provider', 'unknown')} nodes ({', '.join(parts)})"
+    name = f"{facts.get('provider', 'unknown')} nodes"
+    return f"{name} ({', '.join(parts)})" if parts else name

@@ -125,11 +125,11 @@ def _show_json_items(encoded_items: Iterator[str]) -> None:
     print("\n]", end="")
 
 
-def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]], *, has_margin: bool = True) -> None:
     """Print a table that fits the terminal."""
     from rich.table import Table
 
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
+    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=has_margin, header_style="bold")
     for column in columns:
         table.add_column(Text(sanitize(column)), overflow="fold")
     for row in rows:

@@ -80,11 +80,10 @@ def assert_article_is_beside_the_droplets(markdown, page):
     assert [row[1:] for row in rows if "in the article" in row[0]] == [
         ["BestEffort", "Burstable"],
         ["1000", "-"],
-        ["refuses it", "admits it"],
         ["14.3%", "99.8%"],
         ["unchanged", "unchanged"],
     ]
-    page = html.unescape(page.partition('<section id="other-results"')[0])
+    page = html.unescape(page.partition('<h2 id="other-results"')[0])
     for label, value in zip(LABELS, ("14.3%", "99.8%"), strict=True):
         assert re.search(f'<td data-version="{re.escape(label)}".*article.*{value}', page)
     for text in (markdown, page):

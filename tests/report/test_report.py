@@ -35,6 +35,7 @@ from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
 from lab.report.page import pictures
 from lab.report.summary import markdown as summary
+from lab.report.summary import remarks
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
@@ -160,7 +161,7 @@ def test_excluded_attempts_are_listed_but_in_no_table():
     old = with_verdict(attempt(BEFORE, "class"), "class-empty-block", Verdict.FALSIFIED)
     selection = select([quick, early, old, attempt(BEFORE, "class", number=2)])
     assert [reading.number for reading in selection.attempts] == [2]
-    lines = summary.list_excluded(selection)
+    lines = remarks.list_excluded(selection)
     assert "no claim yet: upstream-v1.34.12 class attempt 4" in lines
     # Measuring again until a claim holds must show.
     assert any("class-empty-block was FALSIFIED, now HELD" in line for line in lines)
@@ -184,10 +185,10 @@ def test_the_fullest_environment_comes_first_although_it_is_older(report):
     first_section, _, others = text.rpartition("Other results")
 
     assert "17 December 2026 on local nodes" in first_section
-    assert "digitalocean nodes" not in first_section
+    assert re.findall("digitalocean nodes.{9}", first_section) == ["digitalocean nodes: 3 held."]
     visible = others.partition("<details")[0]
     assert "18 December 2026 on digitalocean nodes" in visible
-    assert "Burstable" in visible
+    assert "Guaranteed" in visible
 
 
 def test_start_times_are_compared_across_time_zones():
@@ -201,14 +202,14 @@ def test_a_run_that_shares_its_tables_with_earlier_ones_says_what_it_measured(re
     earlier = [attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota")]
     assert "newest run" not in render_all(report, *earlier)
 
-    top = render_all(report, *earlier, attempt(AFTER, "class", **LATER)).partition("QoS class (should be")[0]
+    top = render_all(report, *earlier, attempt(AFTER, "class", **LATER)).partition("What to do")[0]
     assert re.search(r"The newest run \(18 December 2026, 09:30 UTC\) measured \S*class\S* on 1\.37\.", top)
 
 
 @pytest.mark.parametrize("report", [summary, page])
 def test_earlier_results_do_not_pass_for_a_newest_run_that_does_not_count(report):
     invalid = attempt(AFTER, "class", is_counted=False, exclusion_reasons=("CLAIM.md is not committed",), **LATER)
-    top = render_all(report, attempt(AFTER, "class"), invalid).partition("QoS class (should be")[0]
+    top = render_all(report, attempt(AFTER, "class"), invalid).partition("What to do")[0]
     assert "does not count" in top
     assert "CLAIM.md is not committed. All results here are from earlier runs" in top
 
@@ -233,7 +234,7 @@ def test_the_heading_of_the_claims_is_the_title_and_the_headline_is_the_answer()
 
 @pytest.mark.parametrize("report", [summary, page])
 def test_claims_stand_above_the_pods_and_the_tables(report):
-    visible = render_all(report, attempt(BEFORE, "class")).partition("<details")[0]
+    visible = re.sub("<details.*?</details>", "", render_all(report, attempt(BEFORE, "class")), flags=re.DOTALL)
     assert visible.index("class-empty-block") < visible.index("Container requests") < visible.index("status.qosClass")
 
 
@@ -263,7 +264,7 @@ def test_effects_are_good_bad_or_not_measured_and_never_guessed():
     analysis = build_analysis(attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota"))
     rows = {row.stage: row.texts for row in analysis.effects(analysis.plain_cells)}
     assert rows == {
-        "class": [("BestEffort", False), ("Burstable", True)],
+        "class": [("BestEffort", False), ("Guaranteed", True)],
         "quota": [("not measured", None), ("admits it", True)],
     }
 
@@ -327,7 +328,7 @@ class Links(HTMLParser):
 )
 def test_every_number_on_the_page_links_to_its_raw_line(version, stage):
     reading = attempt(version, stage)
-    read = Links(page.render([build_analysis(reading)], select([reading])))
+    read = Links(page.render([build_analysis(reading)], select([reading]), notes="No links."))
     assert not read.tags & {"script", "link", "iframe", "img"}
     assert {target for target, _ in read.links} <= {f"#{anchor}" for anchor in read.lines}
     raw_lines = {target: text for target, text in read.links if "-raw-" in target}
@@ -491,7 +492,8 @@ def test_the_overview_shows_failed_claims_and_advice():
     text = summary.render(
         [build_analysis(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n"
     )
-    first, _, folded = text.partition("<details>")
+    first = re.sub("<details>.*?</details>", "", text, flags=re.DOTALL)
+    folded = text.rpartition("<details>")[2]
 
     assert "falsified: `class-controls`" in first
     assert "## What to do\n\nUpgrade." in first
@@ -538,7 +540,8 @@ def test_a_stage_without_an_observation_shows_its_problem():
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
 def test_names_are_escaped_in_markdown_and_html(name):
     reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.UNKNOWN, name)
-    text = summary.render([dataclasses.replace(build_analysis(reading), labels={"be": name})], select([reading]))
+    analysis = dataclasses.replace(build_analysis(reading), labels={"be": name})
+    text = summary.render([analysis], select([reading]), notes="No links.")
     assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
     html = page.render([build_analysis(reading)], select([reading]))
     assert not Links(html).tags & {"b", "img"}

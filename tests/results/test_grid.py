@@ -9,13 +9,18 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache, partial
-from itertools import product
+from itertools import product, takewhile
 from pathlib import Path
+
+import pytest
 
 from lab.core.model import Cell, Environment, Judgement, Verdict
 from lab.experiment.loading import assemble_experiment
+from lab.report.analysis import build_analyses
 from lab.report.omissions import describe_omissions
-from lab.report.reruns import plan_missing
+from lab.report.reruns import plan_missing, plan_return
+from lab.report.summary.blocks import Bullets, Collapsed, Heading
+from lab.report.summary.layout import lay_out
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
@@ -52,6 +57,7 @@ class Measured:
     files: Files
     reps: int
     has_failed: bool = False
+    is_falsified: bool = False
     is_reference: bool = False
 
     @property
@@ -92,6 +98,7 @@ def make_stamp(files, kind, stage, reps):
 @cache
 def store(measured):
     time = datetime.fromtimestamp(measured.number, UTC).isoformat()
+    judgement = Judgement(claim=f"claim-{measured.number}", verdict=Verdict.FALSIFIED, reason="", claim_digest="")
     return Reading(
         path=Path(str(measured.number)),
         cell=make_cell(measured.kind, measured.version),
@@ -111,7 +118,7 @@ def store(measured):
         observation=None,
         view=None,
         problem="the pods did not start" if measured.has_failed else "",
-        judgements=(),
+        judgements=(judgement,) if measured.is_falsified else (),
     )
 
 
@@ -197,6 +204,10 @@ class Machine:
         self.run()
         self.folder.attempts[-1] = replace(self.folder.attempts[-1], has_failed=True)
 
+    def falsify(self):
+        self.run()
+        self.folder.attempts[-1] = replace(self.folder.attempts[-1], is_falsified=True)
+
     def interrupt(self):
         self.run()
         self.folder.attempts.pop()
@@ -225,6 +236,7 @@ class Machine:
         run_missing,
         try_one_repetition,
         fail,
+        falsify,
         interrupt,
         edit,
         undo,
@@ -241,6 +253,7 @@ class Machine:
         self.check_tables(grid)
         if not grid.mixed:
             self.check_accounting(grid)
+            self.check_opening(grid)
         self.try_commands(grid)
 
     def check_tables(self, grid):
@@ -278,6 +291,27 @@ class Machine:
         absent = wanted - {(attempt.version, attempt.stage) for attempt in attempts}
         assert sorted((gap.cell.version.removesuffix("+k3s1"), gap.stage) for gap in gaps) == sorted(absent)
         self.seen.update({"a gap": bool(gaps), "a removed stage": is_removed, "an undone edit": "Earlier" in text})
+
+    def check_opening(self, grid):
+        """Each current verdict that is falsified or unknown stands before anything is collapsed."""
+        current = [attempt for attempt in to_model(grid.attempts) if self.folder.fits(attempt)]
+        bad = [attempt for attempt in current if attempt.has_failed or attempt.is_falsified]
+        if not bad:
+            return
+        blocks = lay_out(build_analyses(grid.groups, [], grid.experiment), grid, "")
+        next(blocks)
+        opening = takewhile(lambda block: not isinstance(block, Collapsed | Heading), blocks)
+        lines = [line for block in opening if isinstance(block, Bullets) for line in block.items]
+        for attempt in bad:
+            is_first = attempt.kind == grid.groups[0].facts["provider"]
+            text = " ".join(line for line in lines if is_first or line.startswith(f"On {attempt.kind} nodes"))
+            if attempt.is_falsified:
+                assert f"`claim-{attempt.number}`" in text
+            elif is_first:
+                assert f"{attempt.stage} failed on {attempt.version}" in text
+            else:
+                assert f"`{attempt.stage}`" in text.partition("Unknown: ")[2].partition(". ")[0]
+            self.seen["bad news of a further kind"] += not is_first
 
     def try_commands(self, grid):
         """Return the folder after the advised commands, which must end their problem."""
@@ -318,6 +352,7 @@ def test_the_grid_accounts_for_every_history():
         "a gap",
         "a removed stage",
         "an undone edit",
+        "bad news of a further kind",
     )
     assert [case for case in cases if seen[case] < 10] == []
 
@@ -340,3 +375,33 @@ def test_a_trial_that_falsifies_a_claim_says_so():
     )
 
     assert "FALSIFIED order" in describe_omissions(build_grid([*shown, trial], load(Files())))[1]
+
+
+def test_the_advice_takes_the_size_on_which_a_failed_stage_has_worked():
+    def measure(number, stage, vcpus, memory, has_failed=False):
+        attempt = store(Measured(number, "digitalocean", VERSIONS[0], stage, Files(), 3, has_failed=has_failed))
+        facts = {"provider": "digitalocean", "vcpus": vcpus, "memory_class": memory}
+        return replace(attempt, environment=Environment(must_agree=facts))
+
+    small = [measure(number, stage, "2", "4096 MiB", stage != "class") for number, stage in enumerate(STAGES)]
+    grid = build_grid([*small, measure(3, "eviction", "4", "8192 MiB")], load(Files()))
+
+    (rerun,) = plan_missing(grid)
+
+    assert rerun.stages == ["quota"]
+    assert rerun.format_command().endswith("--size s-4vcpu-8gb")
+
+
+@pytest.mark.parametrize("versions", [VERSIONS[:1], VERSIONS[:2], VERSIONS])
+def test_one_command_brings_back_the_repetitions_that_a_trial_has_displaced(versions):
+    folder = Folder(Files())
+    folder.run("local", versions, ["eviction"], 3, is_missing=False)
+    displaced = [store(attempt) for attempt in folder.attempts]
+    folder.run("local", VERSIONS, ["eviction"], 1, is_missing=False)
+
+    (rerun,) = plan_return(folder.build_grid(), displaced)
+    folder.run(
+        "local", [cell.version for cell in rerun.cells], rerun.stages, rerun.sampling["--reps"], is_missing=False
+    )
+
+    assert [attempt.reps for attempt in to_model(folder.build_grid().attempts)] == [3] * len(VERSIONS)

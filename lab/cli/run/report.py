@@ -24,14 +24,16 @@ from lab.report.ending.news import News
 from lab.report.ending.tables import build_stage_tables
 from lab.report.junit import render_junit
 from lab.report.omissions import describe_gaps, describe_omissions
+from lab.report.reruns import plan_return
 from lab.report.summary.files import format_upgrades, write_reports
-from lab.report.summary.markdown import list_notes
+from lab.report.summary.remarks import list_notes
+from lab.results.choice import get_facts
 from lab.results.grid import ResultGrid
 from lab.results.identity.compare import compare
 from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.results.store import Attempt, Store
-from lab.results.tables import group_attempts, name_kind
+from lab.results.tables import group_attempts
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
@@ -39,6 +41,7 @@ from lab.terminal import console
 from lab.terminal.console import is_verbose
 
 MAX_WARNINGS = 12
+RETURN = "Next: to bring those results back into the tables, measure them again."
 FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"
 """The versions of the README's command for the bundled experiment."""
 
@@ -114,26 +117,19 @@ class RunReport:
             analyses, grid = update_summary(reader, self.lab.store)
         except (ResultsError, OSError) as error:
             unmixed = error.analyses if isinstance(error, Refusal) else []
-            self._show_other_kinds(unmixed, alone)
-            self._show_run(_select_containing(unmixed, readings) or alone, News(), ending, reused)
+            self._show_run(_select_containing(unmixed, readings) or alone, News(), ending, reused, unmixed)
             self._show_lines(next_step)
             raise
         shown = _select_containing(analyses, readings) or alone
-        self._show_other_kinds(analyses, shown)
-        self._show_run(shown, self._find_news(readings, grid), ending, reused)
+        self._show_run(shown, self._find_news(readings, grid), ending, reused, analyses)
         self._describe_summary(analyses, grid, readings)
+        if get_facts(readings[0]) in grid.find_better_kinds():
+            next_step = []
+        if not next_step and not self._is_silent() and (reruns := plan_return(grid, reused)):
+            next_step = [RETURN, *(run_again.format_rerun(rerun, self.flags, run) for rerun in reruns)]
         if not next_step and not self._is_silent():
             next_step = describe_gaps(grid) + reader.advise(grid, self.lab.store)
         self._show_lines(next_step or self._suggest_next_step())
-
-    def _show_other_kinds(self, analyses: Sequence[Analysis], of_run: Sequence[Analysis]) -> None:
-        """Print the user's other kinds of node, and then name that of this run, whose table follows."""
-        kinds = [analysis.group.facts for analysis in of_run]
-        others = [analysis for analysis in closing.select_kinds(analyses) if analysis.group.facts not in kinds]
-        if others and not self.flags.as_json:
-            console.show("")
-            closing.show_kinds(others, with_held=False)
-            console.show(f"\nThis run, on {name_kind(kinds[0])}:")
 
     def _analyze_alone(self, readings: Sequence[Reading]) -> list[Analysis]:
         """Return the analyses of this run without any earlier one."""
@@ -158,7 +154,14 @@ class RunReport:
                 comparable[reading.path] = previous
         return News(run_id=self.plan.run_id, comparable=comparable, incomparable=incomparable)
 
-    def _show_run(self, analyses: Sequence[Analysis], news: News, ending: RunEnding, reused: Sequence[Attempt]) -> None:
+    def _show_run(
+        self,
+        analyses: Sequence[Analysis],
+        news: News,
+        ending: RunEnding,
+        reused: Sequence[Attempt],
+        stored: Sequence[Analysis] = (),
+    ) -> None:
         """Print the results, and what this run has measured. Earlier results must not pass for its own."""
         readings = ending.readings
         for analysis in analyses:
@@ -167,6 +170,8 @@ class RunReport:
             self._say(closing.format_totals(analysis))
         if self.flags.as_json:
             self._show_lines(ending.describe_failures())
+        else:
+            closing.show_further_kinds(analyses, stored)
         if list_unmeasured(readings, self.plan) or len(reused) == len(readings):
             self._show_lines(ending.describe_progress())
         if reused:

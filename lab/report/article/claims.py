@@ -22,6 +22,13 @@ CAUSE = (
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
+LABELS = {
+    "class": "QoS class (should be Guaranteed)",
+    "kernel": "`oom_score_adj` (should be -997)",
+    "quota": "A quota against BestEffort pods",
+    "cpu": "CPU, relative to a pod without it",
+    "eviction": "Its place in the eviction order",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +84,11 @@ def title_effects(claims: Sequence[Claim]) -> str:
     topics = [finding.claims[0] for finding in FINDINGS]
     has_other_effects = any(claim.effect and claim.id not in topics for claim in claims)
     return "A pod with `resources: {}`" if get_subject(claims) and not has_other_effects else "What happens"
+
+
+def has_only_bundled_labels(claims: Sequence[Claim]) -> bool:
+    """Return whether each row of the first table is one of the article's, so that its stage alone names it."""
+    return all(claim.effect.label == LABELS.get(claim.stage) for claim in claims if claim.effect)
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

@@ -59,7 +59,10 @@ def is_near(measured: float, published: float) -> bool:
 
 
 def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
-    outcomes = [FindingOutcome(text=text, good=good) for text, good in row.texts]
+    outcomes = [
+        FindingOutcome(text=analysis.word_effect(text, cell, row.stage), good=good)
+        for cell, (text, good) in zip(cells, row.texts, strict=True)
+    ]
     plain = Finding(label=row.label, stage=row.stage, outcomes=outcomes)
     if claim.id not in TOPICS or not article_values.has_same_pods(analysis.group.tables[claim.stage]):
         return plain

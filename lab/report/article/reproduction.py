@@ -72,6 +72,8 @@ def list_sentences(analysis: Analysis) -> list[str]:
     cells = [cell for group in analysis.groups_of_owner for cell in group.cells]
     if not analysis.is_partial and not any(map(article.has_bug, cells)):
         sentences.append("No version with the bug was measured.")
+    if analysis.has_other_kinds and sentences:
+        sentences[0] = f"On {analysis.kind}, {sentences[0][0].lower()}{sentences[0][1:]}"
     return sentences
 
 

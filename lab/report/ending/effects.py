@@ -14,11 +14,12 @@ from lab.core.formatting import group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.article.claims import title_effects
+from lab.report.article.claims import has_only_bundled_labels, title_effects
 from lab.report.ending.news import News
-from lab.report.ending.tables import WIDTH, TextTable
+from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly
 
+WIDTH = 80
 MIN_VERSIONS = 2
 """So many always stay side by side, each in its own column."""
 MIN_LABEL = 20
@@ -31,36 +32,46 @@ Column = list[str]
 class _Value(NamedTuple):
     text: str
     good: bool | None
-    annotation: str
+    mark: str
+    before: str
 
     def generalize(self) -> _Value:
-        """Percentages are sampled, so they agree if both are good, or both are bad."""
+        """Percentages are sampled, so they agree if both are good, or both are bad. Their run does not matter."""
         is_percentage = is_number(self.text) and self.text.endswith("%")
-        return self._replace(text="") if is_percentage and self.good is not None else self
+        general = self._replace(text="", before="") if is_percentage and self.good is not None else self
+        return general._replace(mark="")
 
 
 def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     """Return the effects in one table, or in as few as fit the terminal."""
     cells = analysis.group.cells
     stages = ["Stage"]
+    bare_stages = ["Stage"]
     labels = [strip_markup(title_effects(analysis.claims))]
     values: dict[Cell, list[_Value]] = {cell: [] for cell in cells}
     for effect in analysis.effects(cells):
         if all(text == NOT_MEASURED for text, _ in effect.texts):
             continue
-        label = strip_markup(effect.label)
+        remark = " (outdated)" if analysis.group.tables[effect.stage].changes else ""
         stages.append(effect.stage)
-        labels.append(f"{label} (outdated)" if analysis.group.tables[effect.stage].changes else label)
+        bare_stages.append(effect.stage + remark)
+        labels.append(strip_markup(effect.label) + remark)
         attempts = analysis.index_attempts(effect.stage)
         for cell, (text, good) in zip(cells, effect.texts, strict=True):
-            values[cell].append(_Value(text, good, news.annotate(analysis, effect.claim, attempts.get(cell.name))))
+            mark, before = news.annotate(analysis, effect.claim, attempts.get(cell.name))
+            values[cell].append(_Value(analysis.word_effect(text, cell, effect.stage), good, mark, before))
     columns = [_build_column([cell], values) for cell in cells]
     if len(cells) > MIN_VERSIONS and _measure([stages, labels, *columns]) > WIDTH:
         agreeing = group_pairs((tuple(value.generalize() for value in values[cell]), cell) for cell in cells)
         columns = [_build_column(members, values) for members in agreeing.values()]
+    names = [stages, labels]
+    room = WIDTH - _measure([stages]) - MIN_LABEL
+    if has_only_bundled_labels(analysis.claims) and _measure([*names, *columns]) > WIDTH:
+        names = [bare_stages]
+        room = WIDTH - _measure(names) - 2
     tables = []
-    for part in _split(columns, WIDTH - _measure([stages]) - MIN_LABEL):
-        header, *rows = map(list, zip(stages, labels, *part, strict=True))
+    for part in _split(columns, room):
+        header, *rows = map(list, zip(*names, *part, strict=True))
         tables.append((header, rows))
     return tables
 
@@ -74,7 +85,8 @@ def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Co
     ]
     for row in zip(*(values[cell] for cell in cells), strict=True):
         text = join_values(value.text for value in row).replace("% to ", " to ")
-        column.append(f"{SIGNS[row[0].good]}{text}{row[0].annotation}")
+        before = row[0].before if len({value.before for value in row}) == 1 else ""
+        column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}{before}")
     return column
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from lab.claims.language import Claim, evaluate_effect
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
-from lab.report.versions import name_exactly
+from lab.report.versions import join_names, name_exactly
 from lab.results.reading import Reading
 
 MARK = "*"
@@ -26,14 +26,13 @@ class News:
     comparable: Mapping[Path, Reading] = field(default_factory=dict)
     incomparable: Mapping[Path, Reading] = field(default_factory=dict)
 
-    def annotate(self, analysis: Analysis, claim: Claim, attempt: Reading | None) -> str:
-        """Return what follows the value of a claim's effect in the table."""
+    def annotate(self, analysis: Analysis, claim: Claim, attempt: Reading | None) -> tuple[str, str]:
+        """Return what follows the value of a claim's effect in the table: the mark, and the previous value."""
         if attempt is None or attempt.run_id != self.run_id:
-            return ""
+            return "", ""
         mark = f" {MARK}" if self._has_earlier_results(analysis) else ""
-        if before := _find_other_value(claim, attempt, self.comparable):
-            return f"{mark} (was {before})"
-        return mark
+        before = _find_other_value(claim, attempt, self.comparable)
+        return mark, f" (was {before})" if before else ""
 
     def list_footnotes(self, analysis: Analysis) -> list[str]:
         """Return the lines below the table."""
@@ -48,7 +47,10 @@ class News:
                     label = strip_markup(claim.effect.label)
                     lines.append(f'With the previous inputs, "{label}" was {before} on {name_exactly(attempt.cell)}.')
         if is_marked:
-            lines.insert(0, f"{MARK} From this run. The other values are from your earlier runs.")
+            # More than two versions can share a column.
+            cells = [attempt.cell for attempt in analysis.group.attempts if attempt.run_id == self.run_id]
+            place = f" on {join_names([name_exactly(cell) for cell in cells])}" if len(analysis.group.cells) > 2 else ""
+            lines.insert(0, f"{MARK} From this run{place}. The other values are from your earlier runs.")
         return lines
 
     def _has_earlier_results(self, analysis: Analysis) -> bool:

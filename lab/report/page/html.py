@@ -13,17 +13,12 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.report import versions
-from lab.report.analysis import Analysis, format_value
-from lab.report.article import claims as article
-from lab.report.article import findings, reproduction
-from lab.report.article import remarks as article_remarks
+from lab.report.analysis import PLACEHOLDER, Analysis, format_value
 from lab.report.frames import list_values
 from lab.report.page import pictures
-from lab.report.summary import markdown as summary
-from lab.report.summary import runs
-from lab.report.tables import grids, pivot
-from lab.report.tables.evidence import quote_rankings
+from lab.report.summary.blocks import Chart
+from lab.report.summary.layout import lay_out, unlink
+from lab.report.versions import name_exactly
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.store import Attempt
@@ -76,41 +71,21 @@ class RawLines:
 
 def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes: str = "") -> str:
     """Render the HTML report. ``notes`` is the content of ``notes.md``."""
-    raw = RawLines()
     template = _load_templates().get_template("page.html.j2")
     body = template.render(
-        analyses=analyses,
-        left_out=summary.list_excluded(result_grid),
-        prominent={title: _render_notes(text) for title, text in summary.extract_prominent(notes).items()},
-        notes=_render_notes(summary.remove_prominent(notes)),
-        article=article,
-        article_remarks=article_remarks,
-        findings=findings,
-        summary=summary,
-        values=lambda analysis, comparison: build_values_table(analysis, comparison, raw),
+        blocks=lay_out(analyses, result_grid, notes),
+        values=build_values_table,
         picture=_render_picture,
         pictures=pictures,
-        grids=grids,
-        pivot=pivot,
-        quote_rankings=quote_rankings,
-        reproduction=reproduction,
-        runs=runs,
-        versions=versions,
-        result_grid=result_grid,
-        raw=raw,
+        name_exactly=name_exactly,
+        placeholder=PLACEHOLDER,
+        raw=RawLines(),
     )
-    if not analyses:
-        return _render_document("No results yet", body)
-    return _render_document(analyses[0].heading or analyses[0].title(), body)
+    return _render_document((analyses[0].heading or analyses[0].title()) if analyses else "No results yet", body)
 
 
-def _render_notes(text: str) -> Markup:
-    """The page is shared alone, so a link that leaves the results folder becomes its path."""
-    return Markup(MARKDOWN.render(re.sub(r"(?<!!)\[([^]]+)\]\(\.\./([^)]+)\)", r"\1 (`\2`)", text)))
-
-
-def _render_picture(analysis: Analysis, comparison: StageTable, width: int) -> Markup:
-    return Markup(pictures.render_svg(analysis, comparison, width))
+def _render_picture(chart: Chart, width: int) -> Markup:
+    return Markup(pictures.render_svg(chart.analysis, chart.analysis.group.tables[chart.stage], width))
 
 
 def render_markdown(title: str, text: str) -> str:
@@ -133,6 +108,8 @@ def _load_templates() -> jinja2.Environment:
         lstrip_blocks=True,
     )
     templates.filters["prose"] = _render_prose
+    # The page is shared alone.
+    templates.filters["notes"] = lambda text: Markup(MARKDOWN.render(unlink(text)))
     return templates
 
 
@@ -146,14 +123,12 @@ def build_values_table(
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
-    rows: dict[tuple[str, str], dict[str, list[LinkedValue]]] = {}
-    for row in list_values(comparison.attempts, analysis.stages).to_dict("records"):
-        columns = rows.setdefault((row["pod"], row["quantity"]), {cell: [] for cell in attempts})
-        anchor = raw.add(attempts[row["cell"]], str(row["source"]))
-        value = LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor)
-        columns[row["cell"]].append(value)
+    values = list_values(comparison.attempts, analysis.stages)
     table = []
-    for (pod, quantity), columns in rows.items():
-        label = analysis.labels.get(pod, pod)
-        table.append((label, quantity, list(columns.values())))
+    for (pod, quantity), rows in values.groupby(["pod", "quantity"], sort=False):
+        columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}
+        for cell, value, unit, source in zip(rows["cell"], rows["value"], rows["unit"], rows["source"], strict=True):
+            anchor = raw.add(attempts[cell], str(source))
+            columns[cell].append(LinkedValue(text=format_value(value), unit=unit, anchor=anchor))
+        table.append((analysis.labels.get(str(pod), str(pod)), str(quantity), list(columns.values())))
     return table

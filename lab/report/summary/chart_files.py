@@ -8,7 +8,12 @@ from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
 from lab.report.analysis import Analysis
-from lab.report.summary.markdown import list_charted_stages
+
+
+def list_charted_stages(analysis: Analysis) -> list[str]:
+    """List the stages whose chart the summary shows."""
+    observed = {attempt.stage for attempt in analysis.group.attempts if attempt.observation is not None}
+    return [name for name in analysis.measured_stages if analysis.stages[name].chart and name in observed]
 
 
 def update_charts(folder: Path, analysis: Analysis) -> None:

@@ -7,20 +7,14 @@ from datetime import UTC, datetime
 
 from lab.report.analysis import Analysis
 from lab.report.omissions import describe_omissions, suggest_missing
-from lab.report.versions import name_cells
 from lab.results.choice import rank
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 
 
-def describe_origin(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
-    """Return the sentences that say where the first results of a report are from, and what is missing."""
-    return [
-        analysis.describe_run(),
-        *_describe_newest_run(analysis, grid),
-        *describe_omissions(grid),
-        *suggest_missing(grid),
-    ]
+def describe_runs(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
+    """Return the sentences that say which runs the first results of a report are from, and what is missing."""
+    return [*_describe_newest_run(analysis, grid), *describe_omissions(grid), *suggest_missing(grid)]
 
 
 def _describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
@@ -41,9 +35,8 @@ def _describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[
     elif newest is not None and newest.run_id != newest_valid.run_id:
         subject = "The newest run in these tables"
     if len(run_attempts) < len(attempts) and not analysis.group.is_reference:
-        sentences.append(
-            f"{subject} ({_format_start(run_attempts)}) measured {_describe_coverage(run_attempts, analysis)}"
-        )
+        stages = analysis.name_stages(run_attempts)
+        sentences.append(f"{subject} ({_format_start(run_attempts)}) measured {stages}")
         sentences.append("The rest is from earlier runs on the same kind of node")
     return sentences
 
@@ -51,16 +44,3 @@ def _describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[
 def _format_start(attempts: Sequence[Reading]) -> str:
     start = datetime.fromtimestamp(min(attempt.started_unix for attempt in attempts), UTC)
     return f"{start.day} {start:%B %Y, %H:%M} UTC"
-
-
-def _describe_coverage(attempts: Sequence[Reading], analysis: Analysis) -> str:
-    """Describe the stages and cells of attempts: ``class, kernel on 1.34 and 1.37``."""
-    stages: dict[str, list[str]] = {}
-    for stage in analysis.measured_stages:
-        if cells := [attempt.cell for attempt in attempts if attempt.stage == stage]:
-            versions = name_cells(cells, analysis.group.cells)
-            stages.setdefault(versions, []).append(f"`{stage}`")
-    parts = []
-    for versions, names in stages.items():
-        parts.append(f"{', '.join(names)} on {versions}")
-    return ", and ".join(parts)

@@ -48,6 +48,19 @@ class Grid:
     caption: str = ""
     default_versions: str = ""
 
+    @classmethod
+    def from_rows(cls, index: str, versions: Sequence[str], rows: Sequence[tuple[str, Sequence[str]]]) -> Grid:
+        """Return a grid of named rows. A repeated name gets trailing spaces, which no table shows."""
+        names = [name for name, _ in rows]
+        keys: list[tuple[str, ...]] = [
+            (name + " " * names[:position].count(name),) for position, name in enumerate(names)
+        ]
+        columns = []
+        for position, version in enumerate(versions):
+            entries = {key: Entry((), texts[position]) for key, (_, texts) in zip(keys, rows, strict=True)}
+            columns.append(Column("", version, entries))
+        return cls(index=(index,), keys=keys, columns=columns)
+
     def iter_rows(self) -> Iterator[tuple[list[str], list[Entry]]]:
         """Yield the names and the entries of every row. Names that repeat those above are blank."""
         above: tuple[str, ...] = ()

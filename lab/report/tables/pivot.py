@@ -27,11 +27,6 @@ SHARED_CORES = "A difference in time need not come from the version, because nod
 FEW_COLUMNS = 4
 
 
-def build_all_grids(analysis: Analysis) -> dict[str, dict[Section, list[Grid]]]:
-    """Return the grids of every measured stage."""
-    return {stage: build_grids(analysis, stage) for stage in analysis.measured_stages}
-
-
 def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     """Return the grids of a stage, for every section."""
     tables: dict[tuple[Section, Row], dict[Cell, Table]] = {}

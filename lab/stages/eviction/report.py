@@ -38,6 +38,7 @@ def tables(evictions: Evictions, labels: Labels) -> list[Table]:
     evictable = [pod for pod in pods if not _is_spared(evictions, pod.name)]
     return [
         _compare_with_requests(evictions, pods, labels),
+        _compare_with_classes(evictions, evictable, labels),
         _list_predictions(evictions, evictable, labels),
         _list_fitting_models(evictions, evictable),
         _list_times(evictions.repetitions),
@@ -98,6 +99,15 @@ def _format_positions(evictions: Evictions, pod: str) -> str:
         if text not in texts:
             texts.append(text)
     return " or ".join(texts)
+
+
+def _compare_with_classes(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
+    """Most people expect the order of the classes, so that stands beside the measured one."""
+    titles = ["Evicted as number", "Predicted by QoS class"]
+    entries = [entry for entry in _list_predictions(evictions, pods, labels).entries if entry.column in titles]
+    has_rival = "class_tiers" in ranking.select_applicable_models(pods)
+    caption = "The measured order, beside that of a ranking by QoS class"
+    return Table(("Pod",), entries if has_rival else [], "explanation", caption=caption)
 
 
 def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:

@@ -58,7 +58,7 @@ def test_the_plan_gives_the_reason_for_each_stage(measured, capfd):
     lab(capfd, *RUN, "v1.37.2", code=EXIT_RESULTS)
     plan = ["plan", "--stages", "class,quota", "--versions", BOTH, "--missing"]
     assert lab(capfd, *plan).startswith(
-        "v1.37.1: class (changed: manifest/emp-burstable) v1.37.1, v1.37.2: quota (not measured yet) 2 nodes"
+        "v1.37.1: class (changed: manifests/pods.yaml) v1.37.1, v1.37.2: quota (not measured yet) 2 nodes"
     )
     main([*plan, "--json"])
     assert [row["state"] for row in json.loads(capfd.readouterr().out)["missing"]] == ["changed", "missing", "missing"]

@@ -92,14 +92,14 @@ def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
 def test_both_reports_say_what_differs(readings, report):
     top = report.render(*analyse(readings)).partition("<details>")[0]
     assert "14.3%" in top
-    assert f"20 of 21 compared. There is a difference in {CPU} (1.34)." in top
+    assert f"16 of 17 compared. There is a difference in {CPU} (1.34)." in top
     assert "19.5" not in top
     assert "the distribution (upstream instead of k3s), the provider (local instead of digitalocean)" in top
     assert "v1.35.12 with the article's v1.35.9." in top
 
 
 def test_one_stage_is_compared_alone(readings):
-    (analysis,), _ = analyse([pick(readings, "quota")])
+    (analysis,), _ = analyse([pick(readings, "class")])
     assert article_remarks.describe_agreement(analysis) == "Values that agree with the article's: 1 of 1 compared."
     assert "neighbour" not in article_remarks.describe_method(analysis, analysis.ordered_cells)
 
@@ -111,8 +111,9 @@ def test_another_order_disagrees(readings):
     assert compare([changed])["the eviction order"] == [("changed", "unchanged", False)]
 
 
-@pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
+@pytest.mark.parametrize("stage", ["class", "kernel", "cpu", "eviction"])
 def test_a_missing_value_neither_agrees_nor_disagrees(readings, stage):
+    """The article has no answer of the quota for the pod of the first table."""
     failed = [replace(pick(readings, stage), view=None, observation=None)]
     for [(_, value, agrees)] in compare(failed).values():
         assert value

@@ -80,9 +80,9 @@ def test_five_findings_on_different_versions_are_not_credited_to_one(reference):
     ]
 
 
-def test_the_summary_explains_a_gate_of_the_answer_before_the_table(reference):
+def test_the_summary_explains_a_gate_of_the_answer_below_the_table(reference):
     text = summary.render(*analyse(measure(reference, FIX_OFF, FIXED)))
-    parts = ["reproduced on v1.37.1 (fix off).", '"fix off" means', "Its place in the eviction order"]
+    parts = ["reproduced on v1.37.1 (fix off).", "Its place in the eviction order", '"fix off" means', "<details>"]
     assert sorted(parts, key=text.index) == parts
 
 

@@ -12,7 +12,7 @@ from lab.report.analysis import build_analyses, format_answer
 from lab.report.ending import tables as terminal
 from lab.report.ending.opening import format_opening
 from lab.report.ending.result_line import describe_result
-from lab.report.summary import markdown as summary
+from lab.report.summary import remarks
 from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.results.tables import group_attempts
@@ -87,9 +87,9 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
     _, rows = terminal.build_verdicts_table(analysis, with_held=False, with_values=False)
 
     assert rows == []
-    (sentence,) = summary.list_misses(analysis)
+    (sentence,) = remarks.list_misses(analysis)
     assert "(`ratio < 0.10`), but the effect is there: 10.5% to 10.8% on v1.36.5, v1.37.1 (fix off)." in sentence
-    assert "The article missed the same prediction" in summary.list_misses(analysis)[0]
+    assert "The article missed the same prediction" in remarks.list_misses(analysis)[0]
     assert "only 10.8% of the CPU" in analysis.headlines["cpu"][0]
 
 
@@ -98,7 +98,7 @@ def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
     analysis = find(readings, "v1.36.5", claims=[claim])
 
-    assert analysis.describe_missed_effect(claim).endswith("on a busy node: 10.8% on v1.36.5.")
+    assert analysis.describe_missed_effect(claim).endswith("to a pod without it: 10.8% on v1.36.5.")
     assert analysis.headlines == {}
 
 

@@ -157,13 +157,13 @@ def test_the_summary_names_each_pod_once_and_collapses_what_supports_the_result(
     text = summary.render([find(readings)], build_grid(readings, EXPERIMENT))
     visible = re.sub(r"<details>.*?</details>", "", text, flags=re.DOTALL)
 
-    without_logs = re.sub(r"```text\n.*\n```", "", text)
-    assert all(without_logs.count(name) == 1 for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be"))
+    tables = "\n".join(line for line in text.splitlines() if line.startswith("|"))
+    assert all(tables.count(name) == 1 for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be"))
     assert text.count("names no version") == 1
     assert "(cpu.svg)" in visible
     assert "| v1.37.1, fix off" in visible
     assert visible.count("exceeded quota") == 1
-    for detail in ("kubelet_source", "Predicted by", "kubepods-burstable.slice", "cpu.weight alone", "CPU steal time"):
+    for detail in ("kubelet_source", "kubepods-burstable.slice", "cpu.weight alone", "CPU steal time"):
         assert detail in text
         assert detail not in visible
 

@@ -1,0 +1,241 @@
+"""Lay out the summary deterministically: the answer, its evidence, then other results."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from lab.core.bundled import BUNDLED
+from lab.core.markdown import protect
+from lab.core.model import Cell
+from lab.core.texts import read_if_possible
+from lab.report.analysis import PLACEHOLDER, Analysis
+from lab.report.article import claims as article
+from lab.report.article import remarks as article_remarks
+from lab.report.article import reproduction
+from lab.report.article.findings import list_findings
+from lab.report.explanations import explain_stage
+from lab.report.kinds import describe_further_kinds
+from lab.report.summary import remarks
+from lab.report.summary.blocks import (
+    Block,
+    Bullets,
+    Chart,
+    Code,
+    Collapsed,
+    Effects,
+    Heading,
+    LinkedValues,
+    Notes,
+    Paragraph,
+    TextTable,
+)
+from lab.report.summary.chart_files import list_charted_stages
+from lab.report.summary.runs import describe_runs
+from lab.report.tables.evidence import quote_rankings
+from lab.report.tables.grids import Grid, fits_page, split
+from lab.report.tables.pivot import build_grids
+from lab.report.tables.pods import build_pod_grids
+from lab.report.versions import explain_gates, name_cells, name_exactly
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
+from lab.rules.qos import FIX_GATE
+
+HOW_TO_READ = Paragraph(
+    "Each claim's prediction and falsification condition were recorded before the measurement. "
+    "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: a value "
+    f"is missing, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
+)
+PROMINENT = re.compile(
+    r"^## (?P<title>What to do|What this cannot conclude)\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL
+)
+"""The sections of ``notes.md`` that stand near the top."""
+COLUMNS = "In the tables that follow, a column that names no version applies to every version"
+MAX_EFFECT_COLUMNS = 4
+MAX_OPEN_CLAIMS = 10
+"""More claims than these are collapsed, if a table of effects gives the overview."""
+NOT_COMPARABLE = "Results from other kinds of nodes share no table with those above."
+NOT_OWN = "You did not measure the reference results. They leave out what you measured on the same kind of node."
+
+
+def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str) -> Iterator[Block]:
+    """Yield the blocks of the summary. ``notes`` is the content of ``notes.md``."""
+    if not analyses:
+        yield from (Heading(1, "No results yet"), Paragraph("Start with `lab run --versions v1.36.5,v1.37.1`."))
+        return
+    first, *others = analyses
+    # What an earlier release measured in the same environment is part of the answer.
+    superseded = [other for other in others if other.group.origin == first.group.origin]
+    elsewhere = others[len(superseded) :]
+
+    yield Heading(1, first.heading or first.title())
+    if subject := article.get_subject(first.claims):
+        yield Code("yaml", subject)
+    yield from _lay_out_answer(first, is_in_title=not first.heading)
+    yield from _say([article_remarks.describe_cause(first)])
+    yield from _say([first.describe_run()], "soft")
+    yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
+    yield from _say([*describe_runs(first, grid), "Other results follow at the end" if elsewhere else ""], "soft")
+    for other in superseded:
+        yield from _lay_out_other(other, 2)
+    advice = notes
+    if subject and not notes:
+        advice = unlink(read_if_possible(str(BUNDLED / "results/notes.md")))
+    for section in PROMINENT.finditer(advice):
+        if text := section["text"].strip():
+            yield from (Heading(2, section["title"]), Notes(text, "advice"))
+    yield from _lay_out_evidence(first, 2, is_first=True)
+    if elsewhere:
+        yield Heading(2, "Other results", "other-results")
+        has_other_kind = any(other.group.facts != first.group.facts for other in elsewhere)
+        has_reference = any(other.supplements_own_results for other in elsewhere)
+        yield from _say([NOT_COMPARABLE if has_other_kind else "", NOT_OWN if has_reference else ""])
+    for other in elsewhere:
+        yield from _lay_out_other(other, 3)
+    yield from _collapse("Excluded attempts", _list(remarks.list_excluded(grid)))
+    if rest := PROMINENT.sub("", notes).strip():
+        yield Collapsed("Notes", [Notes(rest, "scroll")])
+
+
+def unlink(notes: str) -> str:
+    """Replace each link that leaves the results folder with its path in a clone."""
+    return re.sub(r"(?<!!)\[([^]]+)\]\(\.\./([^)]+)\)", r"\1 (`\2`)", notes)
+
+
+def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
+    yield Heading(level, analysis.describe_run())
+    yield from _lay_out_answer(analysis, is_in_title=False)
+    if analysis.group.is_superseded:
+        yield from _say([analysis.describe_release()], "soft")
+    yield from _lay_out_overview(analysis, [], is_first=False)
+    yield from _collapse(
+        "The measurements behind these results", _lay_out_evidence(analysis, level + 1, is_first=False)
+    )
+
+
+def _lay_out_answer(analysis: Analysis, *, is_in_title: bool) -> Iterator[Block]:
+    answer = "" if is_in_title else f"**{_end_sentence(analysis.title())}** "
+    lead = " ".join(map(_end_sentence, analysis.list_lead_headlines()))
+    if answer or lead:
+        yield Paragraph(answer + lead, "lead")
+
+
+def _lay_out_overview(analysis: Analysis, further_kinds: Sequence[str], *, is_first: bool) -> Iterator[Block]:
+    """The lines about ``further_kinds`` follow the first table, and precede all that is collapsed."""
+    cells, further_cells = _split_effect_cells(analysis)
+    effects = _build_effects(analysis, cells, is_linked=is_first)
+    claims = [*_build_claim_tables(analysis), *_list(remarks.list_misses(analysis), "soft")]
+    failures = _list([*remarks.list_failures(analysis), *remarks.list_software_differences(analysis)])
+    is_collapsed = effects and len(analysis.judgements()) > MAX_OPEN_CLAIMS
+    verdicts = [*_say([analysis.count() if analysis.claims and analysis.title() != analysis.count() else ""]), *claims]
+
+    if reproduced := reproduction.describe_for_report(analysis):
+        yield Paragraph(reproduced, "comparison")
+    yield from effects or verdicts
+    yield from _list(further_kinds)
+    if effects and not is_collapsed:
+        yield from verdicts
+    yield from failures
+    yield from _say(explain_gates(analysis.group.cells), "soft")
+    yield from _say([article_remarks.describe_agreement(analysis)], "comparison")
+    yield from _say([article_remarks.describe_method(analysis, cells + further_cells)], "soft comparison")
+    if further := _build_effects(analysis, further_cells, is_linked=is_first):
+        yield Collapsed(f"The same table for {name_cells(further_cells, analysis.group.cells)}", further)
+    if is_collapsed:
+        yield Collapsed(analysis.count(), [HOW_TO_READ, *claims])
+    elif analysis.claims:
+        yield Collapsed("How to read the verdicts", [HOW_TO_READ])
+
+
+def _split_effect_cells(analysis: Analysis) -> tuple[list[Cell], list[Cell]]:
+    """Return the cells of the first table, and those with feature gate overrides if it has no room for them."""
+    further = []
+    if len(analysis.group.cells) > MAX_EFFECT_COLUMNS and analysis.plain_cells:
+        # Switching the fix off proves the cause.
+        further = [cell for cell in analysis.gated_cells if [gate.name for gate in cell.gates] != [FIX_GATE]]
+    return [cell for cell in analysis.ordered_cells if cell not in further] + analysis.reference_cells, further
+
+
+def _build_effects(analysis: Analysis, cells: Sequence[Cell], *, is_linked: bool) -> list[Block]:
+    findings = list_findings(analysis, cells)
+    title = article.title_effects(analysis.claims)
+    versions = [analysis.name_column(cell) for cell in cells]
+    return [Effects(title=title, versions=versions, findings=findings, is_linked=is_linked)] if findings else []
+
+
+def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
+    """If one table is too wide, the cells with feature gate overrides get their own."""
+    titles = {claim.id: claim.title for claim in analysis.claims}
+    rows = []
+    for claim, judgements in analysis.judgements().items():
+        labels = {cell: remarks.VERDICT_LABELS[judgement.verdict] for cell, judgement in judgements.items()}
+        name = f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)"
+        rows.append((name, [labels.get(cell.name, PLACEHOLDER) for cell in analysis.ordered_cells]))
+    grid = Grid.from_rows("Claim", [name_exactly(cell) for cell in analysis.ordered_cells], rows)
+    boundary = len(grid.columns if fits_page(grid) else analysis.plain_cells)
+    for columns in (grid.columns[:boundary], grid.columns[boundary:]):
+        yield from (TextTable(*part.to_text()) for part in split(replace(grid, columns=columns)) if rows)
+
+
+def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iterator[Block]:
+    # The evidence begins with the pods of the first stage. Each later stage has those that it adds.
+    pods = build_pod_grids(analysis)
+    first_pods = [pods.pop(next(iter(pods)))] if pods else []
+    if first_pods:
+        yield Heading(level, "Pods")
+    yield from _say([COLUMNS if len(analysis.group.cells) > 1 else ""], "soft caption")
+    yield from _lay_out_grids(first_pods)
+    headlines = analysis.collect_other_headlines()
+    diagnostics: list[Block] = []
+    attempts = []
+    for name in analysis.measured_stages:
+        title = analysis.stages[name].title
+        comparison = analysis.group.tables[name]
+        grids = build_grids(analysis, name)
+        yield Heading(level, title, name if is_first else "")
+        yield from _say(headlines.get(name, []))
+        yield from _say(explain_stage(comparison))
+        yield from _lay_out_grids(grids["main"] + grids["explanation"])
+        for quotation in quote_rankings(comparison):
+            yield from (Paragraph(quotation.caption, "soft caption"), Code("text", quotation.line))
+        if name in list_charted_stages(analysis):
+            yield Chart(analysis, name, is_stored=is_first)
+        yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")
+        yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
+        yield LinkedValues(analysis, name)
+        if tables := list(_lay_out_grids(grids["diagnostics"])):
+            diagnostics += [Paragraph(f"**{title}**"), *tables]
+        for attempt in comparison.attempts:
+            inputs = comparison.format_inputs(attempt)
+            attempts.append([name, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
+    yield Heading(level, "Diagnostics")
+    yield from _collapse("Conditions of the measurements", diagnostics)
+    table = TextTable(["Stage", "Version", "Attempt", "Run", "Inputs"], attempts)
+    yield Collapsed("Attempts and environment", [table, *_list(remarks.list_facts(analysis))])
+
+
+def _lay_out_grids(grids: Iterable[Grid]) -> Iterator[Block]:
+    for grid in grids:
+        for part in split(grid):
+            if any(part.iter_rows()):
+                yield from (*_say(part.list_captions(), "soft caption"), part)
+
+
+def _say(sentences: Iterable[str], style: str = "") -> list[Block]:
+    text = " ".join(map(_end_sentence, filter(None, sentences)))
+    return [Paragraph(text, style)] if text else []
+
+
+def _end_sentence(text: str) -> str:
+    """Add a full stop, unless the text ends with punctuation or a command."""
+    return text if text[-1] in ".`?" else f"{text}."
+
+
+def _list(items: Sequence[str], style: str = "") -> list[Block]:
+    return [Bullets(items, style)] if items else []
+
+
+def _collapse(title: str, blocks: Iterable[Block]) -> list[Block]:
+    content = list(blocks)
+    return [Collapsed(title, content)] if content else []

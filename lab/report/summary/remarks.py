@@ -1,0 +1,168 @@
+"""The lines of a summary about failed claims, the notes of stages, the environment and excluded attempts."""
+
+from __future__ import annotations
+
+from lab.core.markdown import protect
+from lab.core.model import Cell, Verdict
+from lab.report.analysis import Analysis
+from lab.report.article import remarks as article_remarks
+from lab.report.omissions import group_invalid, sort_for_display
+from lab.report.reruns import read_sampling
+from lab.report.versions import REFERENCE, name_cells
+from lab.results.choice import format_attempt, get_choice_key
+from lab.results.contrast import get_software
+from lab.results.grid import ResultGrid
+from lab.results.reading import Reading
+from lab.results.tables import StageTable
+from lab.stages.common import admission
+
+VERDICT_LABELS = {
+    Verdict.HELD: "✅ held",
+    Verdict.MISSED: "⚠️ missed",
+    Verdict.FALSIFIED: "❌ falsified",
+    Verdict.UNKNOWN: "❓ unknown",
+}
+
+
+def list_failures(analysis: Analysis) -> list[str]:
+    """List falsified and unknown claims and outdated results. Reports never collapse these."""
+    lines = []
+    for remark in analysis.list_remarks():
+        if remark.verdict is not Verdict.MISSED:
+            lines.append(_add_label(remark.verdict, remark.text))
+    for text in analysis.list_failed_stages():
+        lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
+    edits = analysis.describe_edits() + analysis.describe_edited_scripts()
+    for text in (*analysis.warnings, *edits, *map(protect, analysis.list_substituted_keys())):
+        lines.append(f"⚠️ {text}.")
+    return lines
+
+
+def _add_label(verdict: Verdict, text: str) -> str:
+    return f"{VERDICT_LABELS[verdict]}: {text}"
+
+
+def list_software_differences(analysis: Analysis) -> list[str]:
+    """List the node's software and CPU models that differ between the cells of a stage."""
+    stages: dict[tuple[str, str], list[str]] = {}
+    for stage, comparison in analysis.group.tables.items():
+        for name, versions in _describe_differing_software(comparison).items():
+            stages.setdefault((name, versions), []).append(stage)
+    lines = []
+    for (name, versions), affected in stages.items():
+        where = ", ".join(affected)
+        lines.append(f"⚠️ {name} differs between columns and may affect the results ({where}): {versions}")
+    return lines
+
+
+def _describe_differing_software(comparison: StageTable) -> dict[str, str]:
+    """Return which cells had which version, for the software that has several."""
+    by_name: dict[str, dict[str, list[str]]] = {}
+    for attempt in comparison.attempts:
+        for name, version in get_software(attempt).items():
+            by_version = by_name.setdefault(name, {})
+            by_version.setdefault(version, []).append(attempt.cell.label)
+    descriptions = {}
+    for name, by_version in by_name.items():
+        if len(by_version) > 1:
+            parts = [f"{version} with {', '.join(labels)}" for version, labels in by_version.items()]
+            descriptions[name] = "; ".join(parts)
+    return descriptions
+
+
+def list_misses(analysis: Analysis) -> list[str]:
+    """List the claims whose prediction was wrong but that were not falsified, after the effects that they found."""
+    lines = []
+    for claim in analysis.claims:
+        if effect := analysis.describe_missed_effect(claim):
+            same_miss = article_remarks.describe_same_miss(analysis, claim)
+            lines.append(f"{effect} {same_miss}".rstrip())
+    for remark in analysis.list_remarks():
+        if remark.verdict is Verdict.MISSED:
+            lines.append(_add_label(remark.verdict, remark.text))
+    return lines
+
+
+def _join_lines(text: str) -> str:
+    return " ".join(text.split())
+
+
+def list_notes(
+    analysis: Analysis, comparison: StageTable, *, with_problems: bool = True, with_remarks: bool = True
+) -> list[str]:
+    """List a stage's notes and problems, followed by their versions unless they apply to all."""
+    stage = analysis.stages[comparison.stage]
+    by_note: dict[str, list[Cell]] = {}
+    for attempt in comparison.attempts:
+        notes: list[str] = []
+        if attempt.observation is not None:
+            if with_remarks:
+                notes.extend(stage.remarks(attempt.observation))
+            notes.extend(stage.notes(attempt.observation, analysis.labels))
+        notes.extend(admission.list_notes(attempt.raw(), analysis.labels, with_substitutions=with_remarks))
+        if attempt.problem and with_problems:
+            notes.append(f"problem: {attempt.problem}")
+        for note in dict.fromkeys(map(_join_lines, notes)):
+            by_note.setdefault(note, []).append(attempt.cell)
+    lines = []
+    for note, cells in by_note.items():
+        if len(cells) == len(comparison.attempts):
+            lines.append(note)
+        else:
+            lines.append(f"{note} ({name_cells(cells, analysis.group.cells)})")
+    return lines
+
+
+def list_facts(analysis: Analysis) -> list[str]:
+    """List the environment facts: first those that must match, then the informational ones."""
+    by_name = {name: [value] for name, value in analysis.group.facts.items()}
+    for attempt in analysis.group.attempts:
+        for name, value in attempt.environment.shown.items():
+            text = _format_fact(value)
+            values = by_name.setdefault(name, [])
+            if text not in values:
+                values.append(text)
+    return [f"{name}: {', '.join(values)}" for name, values in by_name.items()]
+
+
+def _format_fact(value: str) -> str:
+    is_sha256 = len(value) == 64
+    return value[:12] if is_sha256 else _join_lines(value)
+
+
+def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:
+    """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
+    lines = [f"{reason}: {', '.join(names)}" for reason, names in group_invalid(result_grid).items()]
+    chosen = {get_choice_key(attempt): attempt for attempt in result_grid.attempts}
+    for attempt in sort_for_display(result_grid.replaced):
+        name = format_attempt(attempt)
+        if attempt.is_reference:
+            name += f" {REFERENCE}"
+        successor = chosen.get(get_choice_key(attempt), attempt)
+        description = "; ".join([name, *_list_changed_verdicts(attempt, successor)])
+        lines.append(f"{_explain_replacement(attempt, successor)}: {description}")
+    return lines
+
+
+def _explain_replacement(old: Reading, new: Reading) -> str:
+    if old is new and not old.is_reference:
+        return "outdated, and not among the experiment's stages"
+    if old is not new and old.measurement == new.measurement:
+        return "a copy of another attempt"
+    if old.is_reference and not new.is_reference:
+        return "replaced by your attempt"
+    if read_sampling(old) != read_sampling(new):
+        return "measured with other flags"
+    if old.started_unix > new.started_unix:
+        return "replaced by an earlier attempt that fits today's files"
+    return "replaced by a newer attempt"
+
+
+def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:
+    verdicts = {judgement.claim: judgement.verdict for judgement in new.judgements}
+    changes = []
+    for judgement in old.judgements:
+        verdict = verdicts.get(judgement.claim, judgement.verdict)
+        if verdict is not judgement.verdict:
+            changes.append(f"{judgement.claim} was {judgement.verdict.value}, now {verdict.value}")
+    return changes

@@ -1,0 +1,157 @@
+"""The summary is laid out once, opens with the news of every kind of node, and explains its numbers."""
+
+import html
+import re
+from dataclasses import replace
+
+import pytest
+from markdown_it import MarkdownIt
+from rich.cells import cell_len
+
+from lab.claims import history
+from lab.core.model import Environment, Verdict
+from lab.experiment.loading import read_experiment
+from lab.report.analysis import build_analyses
+from lab.report.ending.effects import build_effects_tables
+from lab.report.ending.news import News
+from lab.report.explanations import explain_stage
+from lab.report.page import html as page
+from lab.report.page import pictures
+from lab.report.summary import markdown
+from lab.results.grid import build_grid
+from lab.results.reading import read_all
+from tests.conftest import ROOT
+from tests.helpers import bundled_results
+
+EXPERIMENT = read_experiment(ROOT)
+CLAIMS = history.read(ROOT / "CLAIM.md")
+VERSIONS = ("v1.34.12", "v1.37.1")
+ELEMENT = re.compile(r"<(h\d|p|li|summary|pre|table)\b[^>]*>(.*?)</\1>", re.DOTALL)
+
+
+@pytest.fixture(scope="module")
+def reference():
+    return read_all(bundled_results.list_attempts(), CLAIMS)
+
+
+@pytest.fixture(scope="module")
+def own(reference):
+    return [replace(reading, is_reference=False) for reading in reference if reading.cell.label in VERSIONS]
+
+
+def pick(readings, stage, version=VERSIONS[0]):
+    return next(reading for reading in readings if (reading.stage, reading.cell.label) == (stage, version))
+
+
+def move_to_droplet(reading, verdict=None):
+    facts = {**reading.environment.must_agree, "provider": "digitalocean"}
+    judgements = tuple(replace(entry, verdict=verdict or entry.verdict) for entry in reading.judgements)
+    return replace(reading, environment=Environment(must_agree=facts), judgements=judgements)
+
+
+def analyse(readings):
+    grid = build_grid(readings, EXPERIMENT)
+    return build_analyses(grid.groups, CLAIMS.claims, EXPERIMENT), grid
+
+
+def list_elements(document):
+    """Return the tags with their words. Tables differ in their signs, so they have the title of their first column."""
+    elements = []
+    for tag, content in ELEMENT.findall(document):
+        shown = content.partition("</th>")[0] if tag == "table" else content
+        if words := re.findall(r"\w+", html.unescape(re.sub(r"<[^>]+>", "", shown))):
+            elements.append((tag, words))
+    return elements
+
+
+def test_the_markdown_and_the_page_have_the_same_blocks(own, reference, monkeypatch):
+    monkeypatch.setattr(pictures, "render_svg", lambda *arguments: "")
+    others = [reading for reading in reference if reading.cell.label == "v1.36.5"]
+    analyses, grid = analyse([*own, move_to_droplet(pick(own, "cpu"), Verdict.FALSIFIED), *others])
+    notes = "## What to do\n\nUpgrade.\n\n## Mine\n\nMore."
+
+    from_markdown = MarkdownIt().enable("table").render(markdown.render(analyses, grid, notes))
+    document = page.render(analyses, grid, notes).partition("</style>")[2]
+    without_raw_output = re.sub(r'<details class="raw">.*?</details>', "", document, flags=re.DOTALL)
+
+    assert len(analyses) == 3
+    assert list_elements(without_raw_output) == list_elements(from_markdown)
+
+
+def test_the_opening_names_its_kind_and_the_falsified_claim_of_another(own):
+    text = markdown.render(*analyse([*own, move_to_droplet(pick(own, "cpu"), Verdict.FALSIFIED)]))
+    opening, _, rest = text.partition("<details>")
+
+    assert "**On local nodes, all five findings" in opening
+    assert "- On digitalocean nodes: 1 falsified. Falsified (`cpu-starved`): `cpu` on 1.34." in opening
+    assert rest.startswith("<summary>18 claims on local nodes:")
+
+
+def test_a_stage_that_only_another_kind_has_is_not_called_unmeasured(own):
+    moved = pick(own, "eviction")
+    text = markdown.render(*analyse([*(reading for reading in own if reading is not moved), move_to_droplet(moved)]))
+    opening = text.partition("<details>")[0]
+
+    assert "It adds: `eviction` on 1.34." in opening
+    assert "not measured" not in opening.lower()
+
+
+@pytest.mark.parametrize(("stage", "version"), [("cpu", "v1.34.12"), ("class", "v1.36.5"), ("", "")])
+def test_the_five_rows_never_wrap(reference, stage, version):
+    readings = [
+        replace(reading, run_id="new") if (reading.stage, reading.cell.label) == (stage, version) else reading
+        for reading in reference
+    ]
+    (analysis,), _ = analyse(readings)
+
+    ((header, rows),) = build_effects_tables(analysis, News(run_id="new"))
+
+    widths = [
+        max(cell_len(line) for text in column for line in text.split("\n"))
+        for column in zip(header, *rows, strict=True)
+    ]
+    assert sum(widths) + 2 * (len(widths) - 1) <= 80
+    assert [row[0] for row in rows] == ["class", "kernel", "quota", "cpu", "eviction"]
+    assert ("A pod with resources: {}" in header) == (stage != "cpu")
+
+
+@pytest.mark.parametrize(
+    ("stage", "words"),
+    [
+        ("class", "read only the empty pod-level block, and stored BestEffort"),
+        ("kernel", "which gives 937"),
+        ("quota", "counted `be`, `emp-burstable` and `emp-guaranteed` against it"),
+        ("cpu", "the besteffort slice's weight of 1 competed with the burstable slice's weight of 43"),
+        ("eviction", "`evict-be`, `evict-emp` and `evict-gua-emp`; then `evict-ctl`; then `evict-gua-ctl`"),
+    ],
+)
+def test_each_stage_explains_its_result(own, stage, words):
+    (analysis,), _ = analyse(own)
+
+    sentences = explain_stage(analysis.group.tables[stage])
+
+    assert 2 <= len(sentences) <= 3
+    assert words in " ".join(sentences)
+
+
+def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(own):
+    reading = pick(own, "kernel")
+    pod = reading.observation.pods["ctl-burstable"]
+    edited = replace(pod, containers=(replace(pod.containers[0], oom_score_adjs=(500,)),))
+    observation = replace(reading.observation, pods={**reading.observation.pods, "ctl-burstable": edited})
+    (analysis,), _ = analyse([replace(reading, observation=observation)])
+
+    assert "Burstable" not in " ".join(explain_stage(analysis.group.tables["kernel"]))
+
+
+def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(own):
+    analyses, grid = analyse([pick(own, "class")])
+
+    text = markdown.render(analyses, grid)
+
+    assert "## What to do" in text
+    assert "## What this cannot conclude" in text
+    assert "](../" not in text
+    assert "About the reference" not in text
+    assert "## What to do" not in markdown.render(analyses, grid, "My notes.")
+    assert "## What to do" not in markdown.render([replace(analyses[0], claims=[])], grid)
