@@ -126,10 +126,10 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
 
     pages = [(clone / name).read_text() for name in ("results/summary.md", "page.html")]
     for text in pages:
-        assert re.findall(r"[❌✅✗✓] ([\d.]+%)", text)[:2] == [f"{affected:.1%}", f"{fixed:.1%}"]
+        assert re.findall(r"[❌✅✗✓]\s([\d.]+%)", text)[:2] == [f"{affected:.1%}", f"{fixed:.1%}"]
     assert_article_is_beside_the_droplets(*pages)
     for text in (printed, lab("diff", *VERSIONS, "-o", "markdown")):
-        assert re.findall(r"[❌✅✗✓] ([\d.]+%)", text)[:2] == percentages[:2]
+        assert re.findall(r"[❌✅✗✓]\s([\d.]+%)", text)[:2] == percentages[:2]
     suites = ElementTree.parse(clone / "claims.xml").iter("testsuite")
     assert [suite.get("name") for suite in suites][:2] == CELLS
 
