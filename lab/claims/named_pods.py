@@ -20,15 +20,10 @@ def explain_unknown_pods(claim: Claim, stage: Stage, view: Mapping[str, Any], me
     """Say which pods of a claim the stage did not have, or calls otherwise. Such a name is in no list."""
     unknown = []
     for mention in list_mentions(claim, stage.record.describe({})):
-        if not mention.is_pod or measured is None:
-            continue
-        name = _name_pod(mention)
-        if name not in measured:
+        if mention.is_pod and measured is not None and _name_pod(mention) not in measured:
             unknown.append(mention.text)
-        listed = _list_recorded(mention, view)
-        for spelling in listed:
-            if spelling.rpartition("/")[2] == name and mention.text not in listed:
-                return f"{mention.lists[0].name} calls the pod {spelling!r}: write that in place of {mention.text!r}"
+        if spelling := _find_other_spelling(mention, view):
+            return f"{mention.lists[0].name} has {spelling!r}: write that in place of {mention.text!r}"
     if not unknown:
         return ""
     remedy = f"correct the claim, or add the pod to {stage.pod_list} in cases.toml"
@@ -80,6 +75,16 @@ def _name_pod(mention: Mention) -> str:
         return mention.text
     parts = mention.text.split("/")
     return parts[-2] if "killed_containers" in lists and len(parts) > 1 else parts[-1]
+
+
+def _find_other_spelling(mention: Mention, view: Mapping[str, Any]) -> str:
+    """Return how a list has the pod that a claim looks for in vain."""
+    listed = _list_recorded(mention, view)
+    if mention.text in listed:
+        return ""
+    if {read.name for read in mention.lists} == {"killed_containers"}:
+        return next((entry for entry in listed if mention.text in entry.split("/")[:-1]), "")
+    return next((entry for entry in listed if mention.is_pod and entry.split("/")[-1] == _name_pod(mention)), "")
 
 
 def _list_recorded(mention: Mention, view: Mapping[str, Any]) -> list[str]:

@@ -18,7 +18,7 @@ from lab.results.store import Store
 from lab.runner import claim_check
 from lab.stages import by_name
 from tests.conftest import ROOT
-from tests.helpers.raw import ABSENT, decide, edit_pod
+from tests.helpers.raw import ABSENT, decide, edit_json, edit_pod
 from tests.helpers.selection import scale_examples
 
 FOLDER = ROOT / "tests/released/0.15.0-names"
@@ -88,6 +88,16 @@ def test_other_claims_are_warned_only_of_unnamed_pods_that_never_started(text, w
     assert list_warned(judgement) == warned
 
 
+def test_a_pod_has_run_if_only_an_event_says_so():
+    raw = dict(ATTEMPT.raw())
+    event = {"reason": "Started", "involvedObject": {"kind": "Pod", "name": "pending"}, "metadata": {}}
+    edit_json(raw, "2-events.json", lambda events: events["items"].append(event))
+
+    (judgement,) = judge("'pending' not in steps.arrive.killed", raw=raw)
+
+    assert judgement.verdict is Verdict.HELD
+
+
 def terminate(exit_code):
     return {"terminated": {"exitCode": exit_code, "reason": "Error"}}
 
@@ -146,6 +156,7 @@ def test_a_correct_claim_is_planned_and_holds(text):
         ("steps.low.ranked[:1] != ['agent']", "write 'kube-system/agent'"),
         ("'lab/large' not in steps.low.evicted", "write 'large'"),
         ("'shop/large' not in steps.low.ranked", "write 'large'"),
+        ("'large/main' not in steps.low.killed", "write 'large'"),
         ("'node' not in steps.low.evicted", "has no pod 'node'"),
         ("steps.low.evicted[0] not in ['larg', 'small']", "has no pod 'larg'"),
         ("not same(sorted(steps.low.evicted), ['larg'])", "has no pod 'larg'"),
@@ -163,6 +174,7 @@ def test_the_plan_gives_the_spelling_of_the_list(text, advice):
         ("'dns' not in steps.low.ranked", "'kube-system/dns'"),
         ("'agent' not in steps.low.evicted", "'kube-system/agent'"),
         ("'lab/large' not in steps.low.evicted", "'large'"),
+        ("'dead' not in steps.start.killed_containers", "'dead/main'"),
     ],
 )
 def test_a_pod_that_the_list_has_in_another_spelling_is_not_taken_for_absent(text, spelling):

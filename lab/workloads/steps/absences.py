@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 from lab.core.model import JSON, Raw
 from lab.experiment.schema import to_tuple
+from lab.observe.events import parse_api_events
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
@@ -48,6 +49,9 @@ def find_absences(raw: Raw, tables: Sequence[JSON], results: StepResults) -> Abs
         present |= active
         present |= {pod.name for pod in pods.values() if _list_instances(pod) - instances}
         instances.update(*map(_list_instances, pods.values()))
+        # On a busy node, the status lags behind the kubelet's events.
+        if events := raw.get(f"{step.number}-events.json"):
+            present |= {event.pod for event in parse_api_events(events) if event.reason == "Started"} - started
         started |= present
         for pod_name in (*known, *present):
             first_steps.setdefault(pod_name, len(absences))

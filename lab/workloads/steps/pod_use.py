@@ -61,11 +61,12 @@ def _spell_pod(experiment: Experiment, text: str, list_name: str) -> str | None:
     ``evicted`` and ``killed`` also come from that log, but a claim that lacks the namespace is right unless they have
     the pod. Only the record can tell that.
     """
-    name = text.rpartition("/")[2]
-    if name in _list_node_words(experiment.step_tables) or (text, list_name) == (NO_POD, "killed"):
+    parts = text.split("/")
+    if parts[-1] in _list_node_words(experiment.step_tables) or (text, list_name) == (NO_POD, "killed"):
         return text
     namespaces = _find_namespaces(experiment)
-    if name not in namespaces:
+    name = next((part for part in reversed(parts) if part in namespaces), None)
+    if name is None:
         return None
     logged = strip_namespace(f"{namespaces[name]}/{name}")
     return logged if list_name == "ranked" or (list_name in ("evicted", "killed") and text != name) else name
