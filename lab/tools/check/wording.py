@@ -73,7 +73,7 @@ WORDS = {
     Gap.COMPONENT: Words("no kustomization of the input includes the component"),
     Gap.EMPTY: Words("it renders no object"),
     Gap.VALUES_FAILED: Words(
-        "it does not render with these values alone",
+        "it gives no valid objects with these values alone",
         remedy="pass all values of that chart:",
         command="lab check CHART -f FILE -f FILE {flags}",
     ),
