@@ -76,6 +76,7 @@ def list_evictions(cluster, folder):
 
 def collect_fates(cluster, folder):
     """Return the fate of each workload by name, and leave no pod and no pressure behind."""
+    wait_for("the end of an earlier shortage", lambda: has_taint(cluster))
     create(cluster, folder.namespaces)
     names = {get_name(namespace) for namespace in folder.namespaces}
     wait_for(

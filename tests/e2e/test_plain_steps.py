@@ -86,7 +86,7 @@ def test_each_pod_is_admitted_scheduled_and_evicted_as_in_a_plain_cluster(cluste
         is_declared = judgement.verdict is Verdict.UNKNOWN and cause and cause in judgement.reason
         if not (is_equal or is_declared):
             faults.append(f"{expression} ({cause or 'as in the plain cluster'}): {judgement.reason}")
-    assert faults == [], f"LAB_TEST_SEED={SEED}"
+    assert not faults, "\n".join([f"LAB_TEST_SEED={SEED}", *faults])
     reached = {(fate.is_admitted, fate.is_scheduled, fate.is_evicted) for fate in fates.values()}
     assert len(reached) == 4
     assert [fates[get_name(workload)].is_scheduled for workload in folder.late] == [True, False]
