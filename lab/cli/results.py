@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from lab.cli.options.results import FolderArgument, FolderOption, JunitOption, ResultsOption
+from lab.cli.setup import set_verbose
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
@@ -37,6 +38,7 @@ def summary(
     ] = None,
     junit: JunitOption = None,
     as_json: console.JsonOption = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Print a table for each kind of node.")] = False,
 ) -> int:
     """Write results/summary.md from the stored results and print their table.
 
@@ -49,6 +51,7 @@ def summary(
     from lab.cli.reader import Refusal, open_results
     from lab.report.summary.files import read_notes, write_reports
 
+    set_verbose(verbose or console.is_verbose())
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
     reader, store = open_results(folder, results)

@@ -50,17 +50,17 @@ def explain_stage(table: StageTable) -> list[str]:
 def _explain_class(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
     specs = {name: pod.listed.spec for name, pod in node.pods.items() if pod.listed}
     classes = {name: node.pods[name].status_class for name in specs}
-    names = [name for name, spec in specs.items() if classify(spec, node.behaviour) == classes[name]]
+    with_block = [name for name, spec in specs.items() if spec.get("resources") == {}]
+    names = [name for name in with_block or specs if classify(specs[name], node.behaviour) == classes[name]]
     if not names:
         return
-    with_block = [name for name in names if specs[name].get("resources") == {}]
-    name = (with_block or names)[-1]
+    name = names[-1]
     written = {key: value for key, value in specs[name].items() if value != {}}
     expected = classify(written, node.behaviour)
     if with_block:
-        yield f"The containers of `{name}` ask for {expected}: {CLASS_REASONS[expected]}."
+        yield f"Without its empty block, `{name}` would be {expected}, because {CLASS_REASONS[expected]}."
         action = "ignored" if classes[name] == expected else "read only"
-        yield f"The API server {action} the empty pod-level block, and stored {classes[name]}."
+        yield f"The API server {action} that block, and stored {classes[name]}."
     else:
         yield f"The API server stored {expected} for `{name}`, because {CLASS_REASONS[expected]}."
     if node.pods[name].cgroup_class == classes[name]:
@@ -82,7 +82,8 @@ def _explain_kernel(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
         if score == 1000 - 1000 * request // memory_bytes:
             yield (
                 f"The `oom_score_adj` of a Burstable container is 1000 - 1000 x its request / the node's memory: "
-                f"`{name}` requests {format_mib(request)} of {memory_bytes // MIB} MiB, which gives {score}."
+                f"`{name}` requests {format_mib(request)} of {memory_bytes // MIB} MiB, "
+                f"which gives {score} after rounding up."
             )
     for qos, place in ((GUARANTEED, "last"), (BEST_EFFORT, "first")):
         if qos in examples:
@@ -102,7 +103,7 @@ def _explain_quota(answers: QuotaAnswers, attempt: Reading) -> Iterator[str]:
         f"`{name}`" for name, pod in answers.pods.items() if pod.answer == "refused" and pod.create.quota == quotas[0]
     ]
     if refused:
-        yield f"The API server counted {join_with_and(refused)} against it, so no scheduler or kubelet saw them."
+        yield f"The API server counted {join_with_and(refused)} against it, which happens before scheduling."
 
 
 def _explain_cpu(shares: Shares, attempt: Reading) -> Iterator[str]:

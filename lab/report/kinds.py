@@ -23,6 +23,7 @@ def describe_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysi
             continue
         outdated = [attempt for attempt in group.attempts if group.tables[attempt.stage].changes]
         current = [attempt for attempt in group.attempts if not group.tables[attempt.stage].changes]
+        current.sort(key=lambda attempt: analysis.measured_stages.index(attempt.stage))
         falsified = [attempt for attempt in current if _list_falsified(attempt)]
         unknown = [attempt for attempt in current if not attempt.is_complete]
         if group.is_superseded and not (falsified or unknown):
@@ -33,7 +34,8 @@ def describe_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysi
         parts["Outdated"] = outdated
         verdicts = analysis.count_verdicts()
         counts = [f"{verdicts[verdict]} {verdict.value.lower()}" for verdict in WORST_FIRST if verdicts[verdict]]
-        place = "In separate tables for" if group.is_superseded else "On"
+        is_same_kind = any(group.facts == other.group.facts for other in shown)
+        place = "In separate tables for" if group.is_superseded or is_same_kind else "On"
         sentences = [f"{place} {analysis.kind}: {', '.join(counts) or 'no claims'}."]
         sentences += [f"{title}: {analysis.name_stages(members)}." for title, members in parts.items() if members]
         lines.append(" ".join(sentences))

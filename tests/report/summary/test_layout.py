@@ -118,7 +118,7 @@ def test_the_five_rows_never_wrap(reference, stage, version):
 @pytest.mark.parametrize(
     ("stage", "words"),
     [
-        ("class", "read only the empty pod-level block, and stored BestEffort"),
+        ("class", "read only that block, and stored BestEffort"),
         ("kernel", "which gives 937"),
         ("quota", "counted `be`, `emp-burstable` and `emp-guaranteed` against it"),
         ("cpu", "the besteffort slice's weight of 1 competed with the burstable slice's weight of 43"),
@@ -142,6 +142,14 @@ def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(own):
     (analysis,), _ = analyse([replace(reading, observation=observation)])
 
     assert "Burstable" not in " ".join(explain_stage(analysis.group.tables["kernel"]))
+
+
+def test_a_control_pod_does_not_explain_an_unexpected_class(own):
+    reading = pick(own, "class")
+    pods = pick(own, "class", VERSIONS[1]).observation.pods
+    (analysis,), _ = analyse([replace(reading, observation=replace(reading.observation, pods=pods))])
+
+    assert explain_stage(analysis.group.tables["class"]) == []
 
 
 def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(own):
