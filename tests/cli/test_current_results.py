@@ -33,7 +33,7 @@ def use_engine(monkeypatch, engine):
 def upgrade_lab(monkeypatch):
     """Act as a release that renders pods differently."""
     render = lab.experiment.model.render_pod
-    monkeypatch.setattr(lab.experiment.model, "render_pod", lambda pod: f"# next release\n{render(pod)}")
+    monkeypatch.setattr(lab.experiment.model, "render_pod", lambda *args: f"# next release\n{render(*args)}")
 
 
 def edit(file, old, new):
