@@ -55,8 +55,10 @@ def show_further_kinds(shown: Sequence[Analysis], analyses: Sequence[Analysis]) 
     """Print a line for each of the user's other kinds of node. ``--verbose`` adds their tables."""
     for line in describe_further_kinds(shown, analyses):
         console.show(strip_markup(line))
+    if not console.is_verbose():
+        return
     kinds = [analysis.group.facts for analysis in shown]
-    for other in analyses if console.is_verbose() else ():
+    for other in analyses:
         if not (other.group.is_reference or other.group.is_superseded or other.group.facts in kinds):
             console.show("")
             _show_kind(other, with_held=False)

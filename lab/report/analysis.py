@@ -119,8 +119,8 @@ class Analysis:
         facts = self.group.facts
         others = [group.facts for group in self.groups_of_owner if group.facts != facts]
         rivals = [other for other in others if other.get("provider") == facts.get("provider")]
-        own = {name: value for name, value in facts.items() if any(other.get(name) != value for other in rivals)}
-        return name_kind(own | {"provider": facts.get("provider", "unknown")})
+        distinct = {name: value for name, value in facts.items() if any(other.get(name) != value for other in rivals)}
+        return name_kind(distinct | {"provider": facts.get("provider", "unknown")})
 
     @property
     def plain_cells(self) -> list[Cell]:

@@ -114,16 +114,17 @@ def _explain_cpu(shares: Shares, attempt: Reading) -> Iterator[str]:
         fair_share = compute_fair_share(shares, name)
         if fair_share is None:
             continue
-        own_class, other_class = str(usage.target_class), str(usage.neighbour_class)
+        own_class = str(usage.target_class)
+        other_class = str(usage.neighbour_class)
         if own_class == other_class:
-            own = f"`{name}` had the neighbour's class, so its weight of {usage.weights['target-pod']}"
-            other = f"the neighbour's {usage.weights['neighbour-pod']}"
+            subject = f"`{name}` had the neighbour's class, so its weight of {usage.weights['target-pod']}"
+            rival = f"the neighbour's {usage.weights['neighbour-pod']}"
         else:
-            own = f"`{name}` was {own_class}, so {_name_weight(own_class, 'target-pod', usage.weights)}"
-            other = _name_weight(other_class, "neighbour-pod", usage.weights)
+            subject = f"`{name}` was {own_class}, so {_name_weight(own_class, 'target-pod', usage.weights)}"
+            rival = _name_weight(other_class, "neighbour-pod", usage.weights)
         received = statistics.median(group_cores(shares)[name])
         yield (
-            f"{own} competed with {other}: the weights alone give it {fair_share:.3f} of {shares.cpus} cores, "
+            f"{subject} competed with {rival}: the weights alone give it {fair_share:.3f} of {shares.cpus} cores, "
             f"and it received {received:.3f}."
         )
 

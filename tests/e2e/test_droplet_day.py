@@ -78,7 +78,7 @@ def assert_article_is_beside_the_droplets(markdown, page):
     rows = [[text.strip() for text in line.split("|")[1:-1]] for line in markdown.splitlines() if line.startswith("|")]
     assert rows[0][1:] == LABELS
     assert [row[1:] for row in rows if "in the article" in row[0]] == [
-        ["BestEffort", "Burstable"],
+        ["BestEffort", "Guaranteed"],
         ["1000", "-"],
         ["14.3%", "99.8%"],
         ["unchanged", "unchanged"],

@@ -35,7 +35,7 @@ def reference():
 
 
 @pytest.fixture(scope="module")
-def own(reference):
+def measured(reference):
     return [replace(reading, is_reference=False) for reading in reference if reading.cell.label in VERSIONS]
 
 
@@ -64,10 +64,10 @@ def list_elements(document):
     return elements
 
 
-def test_the_markdown_and_the_page_have_the_same_blocks(own, reference, monkeypatch):
+def test_the_markdown_and_the_page_have_the_same_blocks(measured, reference, monkeypatch):
     monkeypatch.setattr(pictures, "render_svg", lambda *arguments: "")
     others = [reading for reading in reference if reading.cell.label == "v1.36.5"]
-    analyses, grid = analyse([*own, move_to_droplet(pick(own, "cpu"), Verdict.FALSIFIED), *others])
+    analyses, grid = analyse([*measured, move_to_droplet(pick(measured, "cpu"), Verdict.FALSIFIED), *others])
     notes = "## What to do\n\nUpgrade.\n\n## Mine\n\nMore."
 
     from_markdown = MarkdownIt().enable("table").render(markdown.render(analyses, grid, notes))
@@ -78,8 +78,8 @@ def test_the_markdown_and_the_page_have_the_same_blocks(own, reference, monkeypa
     assert list_elements(without_raw_output) == list_elements(from_markdown)
 
 
-def test_the_opening_names_its_kind_and_the_falsified_claim_of_another(own):
-    text = markdown.render(*analyse([*own, move_to_droplet(pick(own, "cpu"), Verdict.FALSIFIED)]))
+def test_the_opening_names_its_kind_and_the_falsified_claim_of_another(measured):
+    text = markdown.render(*analyse([*measured, move_to_droplet(pick(measured, "cpu"), Verdict.FALSIFIED)]))
     opening, _, rest = text.partition("<details>")
 
     assert "**On local nodes, all five findings" in opening
@@ -87,9 +87,11 @@ def test_the_opening_names_its_kind_and_the_falsified_claim_of_another(own):
     assert rest.startswith("<summary>18 claims on local nodes:")
 
 
-def test_a_stage_that_only_another_kind_has_is_not_called_unmeasured(own):
-    moved = pick(own, "eviction")
-    text = markdown.render(*analyse([*(reading for reading in own if reading is not moved), move_to_droplet(moved)]))
+def test_a_stage_that_only_another_kind_has_is_not_called_unmeasured(measured):
+    moved = pick(measured, "eviction")
+    text = markdown.render(
+        *analyse([*(reading for reading in measured if reading is not moved), move_to_droplet(moved)])
+    )
     opening = text.partition("<details>")[0]
 
     assert "It adds: `eviction` on 1.34." in opening
@@ -125,8 +127,8 @@ def test_the_five_rows_never_wrap(reference, stage, version):
         ("eviction", "`evict-be`, `evict-emp` and `evict-gua-emp`; then `evict-ctl`; then `evict-gua-ctl`"),
     ],
 )
-def test_each_stage_explains_its_result(own, stage, words):
-    (analysis,), _ = analyse(own)
+def test_each_stage_explains_its_result(measured, stage, words):
+    (analysis,), _ = analyse(measured)
 
     sentences = explain_stage(analysis.group.tables[stage])
 
@@ -134,8 +136,8 @@ def test_each_stage_explains_its_result(own, stage, words):
     assert words in " ".join(sentences)
 
 
-def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(own):
-    reading = pick(own, "kernel")
+def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(measured):
+    reading = pick(measured, "kernel")
     pod = reading.observation.pods["ctl-burstable"]
     edited = replace(pod, containers=(replace(pod.containers[0], oom_score_adjs=(500,)),))
     observation = replace(reading.observation, pods={**reading.observation.pods, "ctl-burstable": edited})
@@ -144,16 +146,16 @@ def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(own):
     assert "Burstable" not in " ".join(explain_stage(analysis.group.tables["kernel"]))
 
 
-def test_a_control_pod_does_not_explain_an_unexpected_class(own):
-    reading = pick(own, "class")
-    pods = pick(own, "class", VERSIONS[1]).observation.pods
+def test_a_control_pod_does_not_explain_an_unexpected_class(measured):
+    reading = pick(measured, "class")
+    pods = pick(measured, "class", VERSIONS[1]).observation.pods
     (analysis,), _ = analyse([replace(reading, observation=replace(reading.observation, pods=pods))])
 
     assert explain_stage(analysis.group.tables["class"]) == []
 
 
-def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(own):
-    analyses, grid = analyse([pick(own, "class")])
+def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(measured):
+    analyses, grid = analyse([pick(measured, "class")])
 
     text = markdown.render(analyses, grid)
 
