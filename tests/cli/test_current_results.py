@@ -131,7 +131,7 @@ def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(expe
     assert main([*RUN, "v1.37.1,v1.37.2", "--missing", "--junit", "claims.xml"]) == 0
     assert node.count_nodes() == 2
     assert list(read_junit().values()) == ["system-out"] * 2
-    visible = read_summary().partition("<details>")[0]
+    visible = re.sub("<details>.*?</details>", "", read_summary(), flags=re.DOTALL)
     assert "changed since" not in read_summary()
     assert "`lab run --versions v1.37.1 --stages class --provider local`" in visible
     assert not any("v1.37.1" in line and "v1.37.2" in line for line in read_summary().splitlines() if "|" in line)
