@@ -20,7 +20,7 @@ import yaml
 
 from lab.cli.setup import get_cache_folder, open_releases
 from lab.core.model import Cell
-from lab.kubernetes import api_server
+from lab.kubernetes.upstream import api_server
 
 REPETITIONS = 3
 

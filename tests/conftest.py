@@ -16,8 +16,8 @@ import pytest
 from lab.cli.main import GC_THRESHOLD
 from lab.core import model
 from lab.core.formatting import group_pairs
-from lab.kubernetes import download
-from lab.kubernetes.releases import KNOWN
+from lab.kubernetes.binaries import download
+from lab.kubernetes.binaries.releases import KNOWN
 from lab.observe import starvation
 from lab.runner import confinement
 from tests.helpers import reaper, selection

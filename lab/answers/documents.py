@@ -15,7 +15,7 @@ from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noi
 from lab.answers.outcomes import PodOutcome, read_outcome
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, Raw
-from lab.kubernetes.responses import list_reasons, list_warnings
+from lab.kubernetes.client.responses import list_reasons, list_warnings
 from lab.stages import dry_run
 from lab.stages.common.admission import ADMISSION_PREFIX
 

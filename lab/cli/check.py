@@ -23,7 +23,7 @@ from lab.tools.unjudged.exclusions import Exclusions
 from lab.tools.unjudged.printing import warn_about_unused_patterns
 
 if TYPE_CHECKING:
-    from lab.kubernetes.releases import Releases
+    from lab.kubernetes.binaries.releases import Releases
 
 CONTAINER_COMMAND = """\
 docker run --rm -v "$PWD:/src:ro" -v node-lab:/root/.cache -w /src \\
@@ -75,7 +75,7 @@ def check(
     if strict and allow_unjudged:
         raise UsageError("--strict and --allow-unjudged exclude each other: pass only one of them")
     _require_system()
-    from lab.kubernetes.releases import KNOWN, Releases
+    from lab.kubernetes.binaries.releases import KNOWN, Releases
     from lab.runner.cells import require_all_items
     from lab.tools.check import output, steps
     from lab.tools.check.document import build_document
@@ -112,7 +112,7 @@ def check(
 
 
 def _choose_cells(releases: Releases, versions: str, gates: Sequence[str]) -> tuple[Cell, ...]:
-    from lab.kubernetes.server_versions import FIRST_RELIABLE_MINOR, choose_release
+    from lab.kubernetes.binaries.server_versions import FIRST_RELIABLE_MINOR, choose_release
     from lab.runner.cells import make_cells
 
     texts = versions.replace(",", " ").split()

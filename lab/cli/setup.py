@@ -18,7 +18,7 @@ from lab.terminal.progress import write_stderr
 
 if TYPE_CHECKING:
     from lab.experiment.model import Experiment
-    from lab.kubernetes.releases import Releases
+    from lab.kubernetes.binaries.releases import Releases
     from lab.nodes.contract import NodeOptions
     from lab.runner.lab import Lab
 
@@ -102,6 +102,6 @@ def make_lab(
 
 def open_releases() -> Releases:
     """Return the service that resolves a minor version, a release or a folder of binaries to an exact version."""
-    from lab.kubernetes.releases import Releases
+    from lab.kubernetes.binaries.releases import Releases
 
     return Releases(cache=get_cache_folder(), artifacts=None, progress=console.say)

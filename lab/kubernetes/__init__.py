@@ -1,4 +1,4 @@
-"""Installs Kubernetes on a node. Each distribution is a module in this package."""
+"""Install Kubernetes on a node, as one of two distributions: k3s.py and upstream/."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from lab.core.model import UsageError
 if TYPE_CHECKING:
     from lab.core.model import Cell
     from lab.experiment.program import Program
-    from lab.kubernetes.addons import Addons
+    from lab.kubernetes.binaries.download import DownloadError
+    from lab.kubernetes.binaries.releases import Product
     from lab.kubernetes.contract import Cluster, Distro
-    from lab.kubernetes.download import DownloadError
-    from lab.kubernetes.releases import Product
+    from lab.kubernetes.upstream.addons import Addons
     from lab.nodes.contract import Node
 
-DISTROS = ("upstream", "k3s")
+DISTROS = {"upstream": "lab.kubernetes.upstream.distribution", "k3s": "lab.kubernetes.k3s"}
 
 
 def distro(name: str) -> type[Distro]:
     """Import and return the class of a distribution."""
-    cls: type[Distro] = import_module(f"lab.kubernetes.{name}").DISTRO
+    cls: type[Distro] = import_module(DISTROS[name]).DISTRO
     return cls
 
 
@@ -44,7 +44,7 @@ class Kubernetes:
     ) -> None:
         # Imported lazily: reading stored results does not need its dependencies.
         from lab.images.cache import ImageCache
-        from lab.kubernetes.releases import Releases
+        from lab.kubernetes.binaries.releases import Releases
 
         self._cache = cache.absolute()
         self._progress = progress
@@ -76,7 +76,7 @@ class Kubernetes:
 
     def prepare_addons(self, cell: Cell) -> Addons:
         """Fetch kube-proxy and CoreDNS for a cell. A failure is reported as a warning, and not tried again."""
-        from lab.kubernetes import addons
+        from lab.kubernetes.upstream import addons
 
         if cell.version not in self._addons:
             obtained, errors = addons.obtain(self.releases, cell)
@@ -87,7 +87,7 @@ class Kubernetes:
 
     def list_addon_builds(self, cell: Cell) -> list[tuple[str, float]]:
         """Return the builds that :meth:`prepare_addons` requires, as (description, CPU seconds)."""
-        from lab.kubernetes import addons
+        from lab.kubernetes.upstream import addons
 
         return self._plan_builds(addons.list_products(cell))
 
@@ -112,18 +112,18 @@ class Kubernetes:
 
     def prepare_program(self, program: Program) -> Mapping[str, Path]:
         """Build an experiment's program if necessary. Return the local file by its path on the node."""
-        from lab.kubernetes.program import ON_NODE, ensure_executable
+        from lab.kubernetes.upstream.program import ON_NODE, ensure_executable
 
         return {ON_NODE: ensure_executable(program, self._cache, self._progress)}
 
     def start_program(self, program: Program, cluster: Cluster) -> None:
         """Start an experiment's program on the node and wait until it is ready."""
-        from lab.kubernetes.program import start
+        from lab.kubernetes.upstream.program import start
 
         start(program, cluster)
 
     def collect_logs(self, node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str]]:
-        """See :func:`lab.kubernetes.logs.collect_logs`."""
-        from lab.kubernetes.logs import collect_logs
+        """See :func:`lab.kubernetes.health.logs.collect_logs`."""
+        from lab.kubernetes.health.logs import collect_logs
 
         return collect_logs(node, cluster)

@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from lab.core.model import UsageError
-from lab.kubernetes.locked_gates import check_not_locked
+from lab.kubernetes.features.locked_gates import check_not_locked
 
 if TYPE_CHECKING:
     from lab.core.model import Cell, Environment
-    from lab.kubernetes.kubectl import Kubectl
-    from lab.kubernetes.releases import Product, Releases
+    from lab.kubernetes.binaries.releases import Product, Releases
+    from lab.kubernetes.client.kubectl import Kubectl
     from lab.nodes.contract import Node
 
 PROJECT_FOLDER = "/opt/lab"
@@ -52,7 +52,7 @@ class ExtendCluster(Protocol):
     """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
 
     def __call__(self, *, with_services: bool, is_for_work: bool) -> None:
-        """Return once it works. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node.
+        """Return once it works. ``with_services`` needs the files of :mod:`lab.kubernetes.upstream.addons` on the node.
 
         If the cluster ``is_for_work``, its kubelet gets the default disk thresholds and accepts tokens.
         """
@@ -70,7 +70,7 @@ class Cluster:
         texts: Raw output describing the components, stored with every attempt.
         swap: Restarts "apiserver" (the control plane except etcd) or "kubelet" while pods keep running. Also takes
             a version, a feature gate or "", and kubelet configuration overrides. Returns the updated cluster.
-        check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
+        check_node, check_processes: See ``NodeCheck``. Every poll can call the second.
         has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
         plane_cpu_s: Returns the CPU seconds used by each local control plane component.
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.

@@ -1,4 +1,4 @@
-"""Copies cached binaries to an artifacts folder, in the layouts that :mod:`lab.kubernetes.releases` reads."""
+"""Copies cached binaries to an artifacts folder, in the layouts that :mod:`lab.kubernetes.binaries.releases` reads."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core.model import Cell, UsageError
-from lab.kubernetes import addons, distro
-from lab.kubernetes.releases import KUBERNETES_COMPONENTS, Releases
+from lab.kubernetes import distro
+from lab.kubernetes.binaries.releases import KUBERNETES_COMPONENTS, Releases
+from lab.kubernetes.upstream import addons
 from lab.nodes import artifacts
 from lab.nodes.host import compute_sha256
 

@@ -17,16 +17,16 @@ from typing import Any, ClassVar
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, UsageError
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes import pressure
+from lab.kubernetes.binaries.releases import Product
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
-from lab.kubernetes.gates import format_gate_flags, resolve_gates
-from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, explain_unknown_fields, find_unlisted_fields
-from lab.kubernetes.node_check import NodeCheck, start_units
+from lab.kubernetes.features.gates import format_gate_flags, resolve_gates
+from lab.kubernetes.health.node_check import NodeCheck, start_units
+from lab.kubernetes.kubelet import pressure
+from lab.kubernetes.kubelet.kubelet_fields import LAST_LISTED_MINOR, explain_unknown_fields, find_unlisted_fields
+from lab.kubernetes.kubelet.readback import collect_facts, read_back
+from lab.kubernetes.kubelet.settings import build_kubelet_config
 from lab.kubernetes.node_facts import split_sections
-from lab.kubernetes.readback import collect_facts, read_back
-from lab.kubernetes.releases import Product
-from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes import journal, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import JSON, ParseError
-from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
+from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.raw_lines import JsonFile, RawLine

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 
 from lab.core.model import JSON, ParseError, Raw
-from lab.kubernetes.status import read_status
+from lab.kubernetes.client.status import read_status
 
 ROUTINE_REASONS = ("MissingClusterDNS",)
 """Every pod on a lab node gets these warnings, so they explain nothing."""

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lab.core.model import EXIT_OK, Cell, LabError
 from lab.core.version import RELEASE, Version, rank_version
-from lab.kubernetes.releases import KNOWN
+from lab.kubernetes.binaries.releases import KNOWN
 from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment, plan_companion
 
 REPETITIONS = Path("build/experiments/repetitions")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.core.model import VERSION_PATTERN, UsageError, Verdict
 from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
-from lab.kubernetes.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
+from lab.kubernetes.binaries.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
 
 _ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-linux-\w+(?:\.xz)?)?")
 """The name of a multi-call binary of Kubernetes or k3s, or of a folder with its components."""

@@ -8,7 +8,7 @@ from lab.core.model import Cell, Gate, UsageError
 from lab.experiment import upgrade_path
 from lab.experiment.model import Experiment
 from lab.kubernetes import distro as distro_named
-from lab.kubernetes.releases import KNOWN, Releases
+from lab.kubernetes.binaries.releases import KNOWN, Releases
 
 
 def make_cells(

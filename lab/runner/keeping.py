@@ -12,8 +12,8 @@ from lab.core.model import Cell, LabError, TransportError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
 from lab.kubernetes import admission_policy
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.contract import Node
 from lab.runner.lab import Lab
 

@@ -13,9 +13,9 @@ from lab.core.model import Cell, Gate, ResultsError, UsageError
 from lab.experiment import isolation, upgrade_path
 from lab.experiment.images import list_sources
 from lab.experiment.model import Experiment
-from lab.kubernetes.download import DownloadError
-from lab.kubernetes.locked_gates import check_fix_exists, check_not_locked
-from lab.kubernetes.releases import explain_missing_release, is_known_release
+from lab.kubernetes.binaries.download import DownloadError
+from lab.kubernetes.binaries.releases import explain_missing_release, is_known_release
+from lab.kubernetes.features.locked_gates import check_fix_exists, check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.report.omissions import MESSAGE_COLUMNS

@@ -21,7 +21,7 @@ from lab.core.partial_text import UnknownPart
 from lab.experiment.model import Experiment
 from lab.experiment.render import render_objects
 from lab.experiment.substitution import decisions
-from lab.kubernetes.responses import is_rejection, list_error_statuses, list_reasons
+from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_reasons
 from lab.nodes.host import Deadline
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL

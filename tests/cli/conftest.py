@@ -17,9 +17,9 @@ import lab.kubernetes
 from lab import stages
 from lab.cli.setup import open_releases
 from lab.core.model import Environment
-from lab.kubernetes.addons import Addons
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import LocalHost

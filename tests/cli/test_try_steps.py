@@ -6,7 +6,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import CleanupError, Interrupted, NodeError, UsageError
-from lab.kubernetes.replies import RejectionCause
+from lab.kubernetes.client.replies import RejectionCause
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.servers import Servers
 from lab.tools.tryout import run

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.cli.main import main
-from lab.kubernetes import releases
+from lab.kubernetes.binaries import releases
 from lab.tools.tryout import steps
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_OK, EXIT_USAGE
-from lab.kubernetes.releases import KUBERNETES_COMPONENTS
+from lab.kubernetes.binaries.releases import KUBERNETES_COMPONENTS
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship

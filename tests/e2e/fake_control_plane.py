@@ -13,8 +13,8 @@ from pathlib import Path
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 from threading import Thread
 
-from lab.kubernetes.pki import Pki
-from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
+from lab.kubernetes.binaries.releases import ETCD, KNOWN, KUBERNETES, Releases
+from lab.kubernetes.upstream.pki import Pki
 from lab.nodes.host import find_free_ports
 from lab.nodes.local import processes
 from lab.nodes.local.network import LOCAL_ADDRESS

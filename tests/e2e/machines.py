@@ -8,7 +8,7 @@ import re
 import zipfile
 from pathlib import Path
 
-from lab.kubernetes.releases import Releases
+from lab.kubernetes.binaries.releases import Releases
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import find_free_ports, pack
 from lab.nodes.local import image, processes

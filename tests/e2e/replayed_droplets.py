@@ -12,9 +12,9 @@ from contextlib import nullcontext
 from lab.cli.main import main
 from lab.core.model import Environment
 from lab.core.version import Version
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.k3s import K3s
-from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.digitalocean import firewall, provider, resources
 from lab.results.store import Store
 from lab.runner import attempt, monitor

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from lab.claims import history
-from lab.kubernetes.releases import Releases
+from lab.kubernetes.binaries.releases import Releases
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Command, put_texts
 from lab.nodes.local import kernel

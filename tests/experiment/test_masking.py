@@ -11,7 +11,7 @@ from lab.core.model import CommandError, ParseError
 from lab.experiment.masking import Masker
 from lab.experiment.schema import Patch
 from lab.experiment.secrets import list_written_secrets, strip_step
-from lab.kubernetes.kubectl import require_response
+from lab.kubernetes.client.kubectl import require_response
 from lab.nodes.host import Completed
 from tests.helpers.passwords import find_leaks, generate_password, marshal_as_go, quote_for_shell, spell
 

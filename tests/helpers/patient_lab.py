@@ -10,7 +10,8 @@ from dataclasses import replace
 from functools import partial
 
 from lab.cli.main import start
-from lab.kubernetes import contract, services, upstream
+from lab.kubernetes import contract
+from lab.kubernetes.upstream import distribution, services
 from lab.nodes.local import provider
 from lab.observe import starvation
 from lab.runner import confinement
@@ -29,7 +30,7 @@ def press_longer(press, slowdown, ctx, *args):
 if __name__ == "__main__":
     slowdown = int(sys.argv.pop(1))
     provider.BOOT_S *= slowdown
-    upstream.START_S *= slowdown
+    distribution.START_S *= slowdown
     services.SERVICES_START_S *= slowdown
     context.POD_STOP_S *= slowdown
     startup.SLOW_CONFIRM_S *= slowdown

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import yaml
 
-from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import finish_command
 from lab.stages.common.context import StageContext
 from lab.tools.tryout import adhoc

@@ -1,6 +1,6 @@
 """What kubectl logs about the response to a POST request."""
 
-from lab.kubernetes.responses import LOG_STATUS
+from lab.kubernetes.client.responses import LOG_STATUS
 
 _STATUSES = {"is invalid": "422 Unprocessable Entity", "(NotFound)": "404 Not Found", "(Forbidden)": "403 Forbidden"}
 

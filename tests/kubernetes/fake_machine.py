@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.model import CommandError
-from lab.kubernetes.releases import Binaries
+from lab.kubernetes.binaries.releases import Binaries
 from lab.nodes.host import Completed
 from tests.helpers.captures import load
 

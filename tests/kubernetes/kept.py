@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.kubernetes.releases import KNOWN
+from lab.kubernetes.binaries.releases import KNOWN
 from lab.nodes.host import Deadline, wait_until
 from tests.conftest import ARTIFACTS, NEWEST, NO_BINARIES, USER_CACHE
 from tests.helpers.engines import Engine

@@ -10,7 +10,7 @@ from http.server import SimpleHTTPRequestHandler
 from pathlib import Path
 from typing import BinaryIO
 
-from lab.kubernetes.releases import KNOWN, KUBERNETES_COMPONENTS
+from lab.kubernetes.binaries.releases import KNOWN, KUBERNETES_COMPONENTS
 from lab.nodes.host import compute_sha256
 from tests.helpers.servers import serve
 

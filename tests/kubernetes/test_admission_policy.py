@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.model import WaitTimeout
 from lab.kubernetes import admission_policy
-from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Completed
 
 

@@ -18,9 +18,10 @@ from lab.core.model import (
     mask_secrets,
 )
 from lab.experiment.program import Program
-from lab.kubernetes import Kubernetes, pod_network, upstream
-from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
-from lab.kubernetes.releases import Releases
+from lab.kubernetes import Kubernetes
+from lab.kubernetes.binaries.releases import Releases
+from lab.kubernetes.kubelet.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
+from lab.kubernetes.upstream import distribution, pod_network
 from lab.nodes.contract import Node
 from lab.nodes.local import processes
 from tests.helpers.captures import EXPERIMENT
@@ -41,11 +42,11 @@ def machine(monkeypatch):
     monkeypatch.setattr("time.monotonic", lambda: machine.now_s)
     monkeypatch.setattr(processes, "start", machine.start_process)
     monkeypatch.setattr(Releases, "get", get_binaries)
-    monkeypatch.setattr(upstream, "LocalHost", lambda: machine)
-    monkeypatch.setattr(upstream, "Api", lambda url, folder: FakeApi(machine, url))
-    monkeypatch.setattr(upstream, "find_free_ports", lambda count: [next(ports) for _ in range(count)])
-    monkeypatch.setattr(upstream, "read_known_gates", lambda binary: {"MemoryQoS"})
-    monkeypatch.setattr(upstream, "accepts_unlisted_gate", lambda binary, gate, version: False)
+    monkeypatch.setattr(distribution, "LocalHost", lambda: machine)
+    monkeypatch.setattr(distribution, "Api", lambda url, folder: FakeApi(machine, url))
+    monkeypatch.setattr(distribution, "find_free_ports", lambda count: [next(ports) for _ in range(count)])
+    monkeypatch.setattr(distribution, "read_known_gates", lambda binary: {"MemoryQoS"})
+    monkeypatch.setattr(distribution, "accepts_unlisted_gate", lambda binary, gate, version: False)
     return machine
 
 

@@ -8,8 +8,8 @@ import tarfile
 import pytest
 
 from lab.core.model import Cell, UsageError
+from lab.kubernetes.binaries.releases import ETCD, KNOWN, KUBERNETES, KUBERNETES_COMPONENTS, Releases
 from lab.kubernetes.export import export_binaries
-from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, KUBERNETES_COMPONENTS, Releases
 from lab.nodes import artifacts
 from lab.nodes.local import image
 

@@ -6,7 +6,7 @@ import lzma
 import pytest
 
 from lab.core.model import NodeError, UsageError
-from lab.kubernetes.releases import KUBERNETES, Releases
+from lab.kubernetes.binaries.releases import KUBERNETES, Releases
 from lab.nodes import artifacts, integrity
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local import kernel

@@ -12,8 +12,8 @@ import pytest
 from lab.core import signals
 from lab.core.model import Interrupted, TransportError
 from lab.core.signals import interrupt_on_signal, uninterrupted
-from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.logs import collect_logs
+from lab.kubernetes.client.kubectl import Kubectl
+from lab.kubernetes.health.logs import collect_logs
 from lab.nodes import page_cache
 from lab.nodes.host import Command
 from lab.nodes.ssh import SshHost, known_address

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.kubernetes.logs import collect_logs
-from lab.kubernetes.node_check import read_log
+from lab.kubernetes.health.logs import collect_logs
+from lab.kubernetes.health.node_check import read_log
 from lab.nodes import journal
 from lab.nodes.host import Completed
 

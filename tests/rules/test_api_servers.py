@@ -27,11 +27,11 @@ from lab.experiment.cases import Case
 from lab.experiment.loading import read_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
-from lab.kubernetes.api import Api
-from lab.kubernetes.gates import resolve_gates
-from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.releases import Releases
-from lab.kubernetes.upstream import Installation
+from lab.kubernetes.binaries.releases import Releases
+from lab.kubernetes.client.api import Api
+from lab.kubernetes.client.kubectl import Kubectl
+from lab.kubernetes.features.gates import resolve_gates
+from lab.kubernetes.upstream.distribution import Installation
 from lab.manifest.workloads import drop_nulls
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline, wait_until

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.kubernetes.status import read_status
+from lab.kubernetes.client.status import read_status
 from lab.tools.why.incidents import read_incidents
 
 LOST = {"terminated": {"reason": "ContainerStatusUnknown", "exitCode": 137}}

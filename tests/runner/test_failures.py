@@ -22,7 +22,7 @@ from lab.core.model import (
     TransportError,
 )
 from lab.core.signals import GRACE_S, compute_grace_s, interrupt_on_signal
-from lab.kubernetes.addons import Addons
+from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
 from lab.results.identity.revisions import CURRENT, find_revision

@@ -14,8 +14,9 @@ from lab.core import disks
 from lab.core.model import DiskFull, NodeError, NodeFault, ProviderRefusal
 from lab.images import skopeo
 from lab.images.cache import ImageCache
-from lab.kubernetes import addons, build
-from lab.kubernetes.releases import KUBERNETES, Releases
+from lab.kubernetes.binaries import build
+from lab.kubernetes.binaries.releases import KUBERNETES, Releases
+from lab.kubernetes.upstream import addons
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import debian, image, kernel, machine, system

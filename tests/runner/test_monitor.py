@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import psutil
 import pytest
 
-from lab.kubernetes.upstream import Installation
+from lab.kubernetes.upstream.distribution import Installation
 from lab.nodes.ssh import SshHost
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor

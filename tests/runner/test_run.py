@@ -35,10 +35,10 @@ from lab.core.model import (
 from lab.core.signals import interrupt_on_signal
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
-from lab.kubernetes.addons import Addons
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.logs import collect_logs
+from lab.kubernetes.health.logs import collect_logs
+from lab.kubernetes.upstream.addons import Addons
 from lab.nodes.contract import Node
 from lab.nodes.host import LocalHost
 from lab.results.reading import read

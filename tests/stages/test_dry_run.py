@@ -7,7 +7,7 @@ import pytest
 from lab.core.model import CommandError, ParseError, UsageError
 from lab.experiment.dry_runs import read_pods
 from lab.experiment.loading import read_experiment
-from lab.kubernetes.responses import Response
+from lab.kubernetes.client.responses import Response
 from lab.results.store import Store
 from lab.stages import dry_run
 from tests.conftest import ROOT

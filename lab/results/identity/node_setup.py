@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from lab.kubernetes.node_facts import KERNEL_LACKS
-from lab.kubernetes.pod_network import DNS_ADDRESS
+from lab.kubernetes.upstream.pod_network import DNS_ADDRESS
 from lab.results.identity import recorded
 from lab.results.store import Attempt, read_text
 

@@ -15,7 +15,7 @@ from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
-from lab.kubernetes.status import ContainerStatus, read_status
+from lab.kubernetes.client.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.pods import has_readiness_probes
 from lab.results.identity import hog_targets, recorded, surroundings

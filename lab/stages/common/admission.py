@@ -14,8 +14,8 @@ from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
-from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
-from lab.kubernetes.responses import WARNING_PREFIX, list_reasons, list_warnings
+from lab.kubernetes.client.kubectl import Kubectl, parse_object, require_response
+from lab.kubernetes.client.responses import WARNING_PREFIX, list_reasons, list_warnings
 from lab.manifest.controllers import add_revision, build_claims
 from lab.manifest.owners import is_job
 from lab.nodes.host import Completed, Deadline, wait_until

@@ -19,11 +19,11 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import ENFORCE, NAMESPACE
 from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes import pressure
+from lab.kubernetes.client.kubectl import Kubectl, require_response
+from lab.kubernetes.client.responses import list_warnings
+from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.kubernetes.kubectl import Kubectl, require_response
-from lab.kubernetes.responses import list_warnings
-from lab.kubernetes.status import read_status
+from lab.kubernetes.kubelet import pressure
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine

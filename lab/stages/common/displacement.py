@@ -11,13 +11,13 @@ from contextlib import AbstractContextManager, nullcontext
 from lab.core.model import JSON, NodeError
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes import pressure
+from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.status import read_status
+from lab.kubernetes.kubelet import pressure
 
 
 def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[None]:
-    """Apply :func:`lab.kubernetes.pressure.prevent` to a block."""
+    """Apply :func:`lab.kubernetes.kubelet.pressure.prevent` to a block."""
     if experiment.writes_to_disk:
         return nullcontext()
     return pressure.prevent(cluster.node)

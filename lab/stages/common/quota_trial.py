@@ -10,7 +10,7 @@ from lab.experiment.cases import Case
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.edited import IMAGE
-from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until
 from lab.rules.rollout import compute_bounds
 from lab.stages.common import admission

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from fractions import Fraction
 
 from lab.core.model import JSON
-from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.quota_records import Quota

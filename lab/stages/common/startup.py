@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.model import JSON
-from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
 from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS

@@ -19,7 +19,7 @@ from typing import Any
 
 from lab.core.model import JSON, NodeError, ParseError, UsageError
 from lab.experiment.model import Experiment
-from lab.kubernetes.kubectl import parse_object
+from lab.kubernetes.client.kubectl import parse_object
 from lab.nodes.host import Command, Deadline
 from lab.nodes.local import load
 from lab.observe.node import sum_reserved_milli

@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from lab.core.model import JSON, CommandError, NodeError, ParseError, WaitTimeout
-from lab.kubernetes import pressure
-from lab.kubernetes.kubectl import parse_object
-from lab.kubernetes.readback import query_kubelet
-from lab.kubernetes.status import read_status
+from lab.kubernetes.client.kubectl import parse_object
+from lab.kubernetes.client.status import read_status
+from lab.kubernetes.kubelet import pressure
+from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll

@@ -10,10 +10,10 @@ from typing import NoReturn
 
 from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
 from lab.experiment.schema import NAMESPACE
-from lab.kubernetes import pressure
+from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import KUBELET_URL
-from lab.kubernetes.kubectl import parse_object
-from lab.kubernetes.readback import query_kubelet
+from lab.kubernetes.kubelet import pressure
+from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.host import Deadline
 from lab.observe.lines import parse_records
 from lab.stages.common.context import RunningPod, StageContext, poll

@@ -18,8 +18,8 @@ from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.experiment.substitution import decisions
+from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
-from lab.kubernetes.kubectl import parse_object
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
 from lab.observe.pods import find_critical_pods

@@ -10,8 +10,8 @@ from lab.core.formatting import MIB
 from lab.core.model import NodeError, ParseError, WaitTimeout
 from lab.experiment.cases import Case
 from lab.experiment.schema import NAMESPACE
+from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL
-from lab.kubernetes.status import read_status
 from lab.nodes.host import Deadline
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.stages.common.context import RunningPod, StageContext, describe_failures, poll

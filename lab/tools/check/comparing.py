@@ -11,7 +11,7 @@ from lab.answers.differences import ACCEPTED, REJECTED, RESPONSE, Difference, Di
 from lab.answers.noise import remove_object_noise
 from lab.answers.paths import PathDifference, format_steps
 from lab.core.model import JSON, Cell
-from lab.kubernetes.replies import RejectionCause
+from lab.kubernetes.client.replies import RejectionCause
 from lab.report.changes.effects import Change, Effect, parse_path, split_quantity
 from lab.report.changes.entries import ChangeEntry, group_changes
 from lab.report.diff.quantities import Quantity

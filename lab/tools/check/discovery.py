@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from lab.core.model import JSON, CommandError
-from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.check.threads import map_in_threads
 

@@ -12,8 +12,8 @@ from contextlib import suppress
 from http import HTTPStatus
 
 from lab.core.model import JSON, CommandError, UsageError
-from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.replies import Reply
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.replies import Reply
 from lab.manifest.workloads import Object, get_mapping, get_name
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.check.definitions import Definition

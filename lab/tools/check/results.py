@@ -9,7 +9,7 @@ from http import HTTPStatus
 from itertools import chain, pairwise
 
 from lab.core.model import Cell
-from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
+from lab.kubernetes.client.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
 from lab.manifest.workloads import get_mapping
 from lab.tools.check import gitops, rendering
 from lab.tools.check.pairing import pair_parts

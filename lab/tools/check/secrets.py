@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.experiment.masking import Masker
-from lab.kubernetes.replies import REQUIRED, RejectionCause
+from lab.kubernetes.client.replies import REQUIRED, RejectionCause
 from lab.manifest.workloads import Object, get_name
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 
 from lab.core.model import JSON
-from lab.kubernetes.replies import RejectionCause
-from lab.kubernetes.responses import WARNING_PREFIX
+from lab.kubernetes.client.replies import RejectionCause
+from lab.kubernetes.client.responses import WARNING_PREFIX
 from lab.manifest.workloads import get_mapping
 
 NOT_SERVED = "Not served"

@@ -12,10 +12,10 @@ from pathlib import Path
 from lab.core.model import Cell, NodeError
 from lab.core.signals import interrupt_on_signal, wait_for_result
 from lab.core.version import rank_version
-from lab.kubernetes import api_server
-from lab.kubernetes.gates import check_gates_exist
-from lab.kubernetes.releases import ETCD, KNOWN, Binaries, Releases
-from lab.kubernetes.upstream import make_gate_lister
+from lab.kubernetes.binaries.releases import ETCD, KNOWN, Binaries, Releases
+from lab.kubernetes.features.gates import check_gates_exist
+from lab.kubernetes.upstream import api_server
+from lab.kubernetes.upstream.distribution import make_gate_lister
 from lab.terminal import console
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import Questions, plan_questions

@@ -7,8 +7,8 @@ from dataclasses import replace
 from http import HTTPStatus
 
 from lab.core.model import JSON, UsageError
-from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.replies import RejectionCause, Reply
+from lab.kubernetes.client.kubectl import Kubectl
+from lab.kubernetes.client.replies import RejectionCause, Reply
 from lab.manifest.workloads import get_group
 from lab.tools.check import preparing, secrets
 from lab.tools.check.definitions import Definition

@@ -10,7 +10,7 @@ from http import HTTPStatus
 from lab.core.model import EXIT_OK, JSON, NodeError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
-from lab.kubernetes.responses import is_rejection, list_error_statuses, list_warnings
+from lab.kubernetes.client.responses import is_rejection, list_error_statuses, list_warnings
 from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod

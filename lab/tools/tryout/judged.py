@@ -8,7 +8,7 @@ from dataclasses import replace
 from lab.core.model import Cell
 from lab.experiment.cases import OwnerRejection
 from lab.experiment.model import Experiment
-from lab.kubernetes.replies import RejectionCause
+from lab.kubernetes.client.replies import RejectionCause
 from lab.manifest.owners import is_partial
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from lab.core.model import Cell, UsageError
-from lab.kubernetes.locked_gates import check_not_locked
-from lab.kubernetes.releases import KNOWN, Releases
+from lab.kubernetes.binaries.releases import KNOWN, Releases
+from lab.kubernetes.features.locked_gates import check_not_locked
 from lab.nodes import preflight
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.kubernetes.status import ContainerStatus
+from lab.kubernetes.client.status import ContainerStatus
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import LOST, OOM_KILLED

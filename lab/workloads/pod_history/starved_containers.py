@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from lab.kubernetes.status import ContainerStatus
+from lab.kubernetes.client.status import ContainerStatus
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import STARTING, is_timeout

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Raw
-from lab.kubernetes.status import ContainerStatus, StateDetails, strip_runtime
+from lab.kubernetes.client.status import ContainerStatus, StateDetails, strip_runtime
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, parse_api_events
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import WaitTimeout
 from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes.status import ABSENT, Status, read_status
+from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.stages.common.admission import wait_for_namespace
 from lab.stages.common.context import StageContext, poll

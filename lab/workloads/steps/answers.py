@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.experiment.masking import Masker
-from lab.kubernetes.kubectl import require_response
+from lab.kubernetes.client.kubectl import require_response
 from lab.nodes.host import Completed
 
 UNSUPPORTED = ("no matches for kind", "field not declared in schema")

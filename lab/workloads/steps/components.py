@@ -8,9 +8,9 @@ from dataclasses import replace
 from lab.core.model import CommandError, ComponentRefusal
 from lab.experiment.schema import Step
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes.node_check import start_units
-from lab.kubernetes.readback import query_kubelet
-from lab.kubernetes.status import read_status
+from lab.kubernetes.client.status import read_status
+from lab.kubernetes.health.node_check import start_units
+from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.host import Command, Deadline
 from lab.stages.common.context import StageContext, poll
 from lab.workloads.steps.answers import ActionResult

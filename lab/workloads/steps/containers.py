@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from lab.kubernetes.status import ContainerStatus
+from lab.kubernetes.client.status import ContainerStatus
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits

@@ -8,8 +8,8 @@ from itertools import takewhile
 from lab.core.formatting import MIB
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, Press, Step
+from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.status import read_status
 from lab.nodes.host import Command, Deadline
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules.quantities import parse_memory_bytes

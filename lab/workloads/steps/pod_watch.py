@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from lab.core.model import JSON, LabError
-from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from lab.core.model import JSON, NodeError
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
+from lab.kubernetes.client.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
 from lab.stages.common.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
-from lab.kubernetes.pressure import THRESHOLDS, parse_threshold_mib
+from lab.kubernetes.kubelet.pressure import THRESHOLDS, parse_threshold_mib
 from lab.observe.kubelet_log import parse_events
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.eviction.crossing import BLOCK_MIB, Available

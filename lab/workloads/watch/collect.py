@@ -8,8 +8,8 @@ from typing import Protocol
 
 from lab.core.model import JSON, CommandError, Interrupted, UsageError
 from lab.experiment.model import Experiment
+from lab.kubernetes.client.status import Status, read_status
 from lab.kubernetes.contract import PROJECT_FOLDER
-from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lab.core.partial_text import UnknownPart
-from lab.kubernetes.status import Status
+from lab.kubernetes.client.status import Status
 from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Hook, Probe
 from lab.observe.raw_lines import RawLine

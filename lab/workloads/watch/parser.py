@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
-from lab.kubernetes.status import NOT_CREATED, ContainerStatus
+from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, filter_by_kind, parse_records

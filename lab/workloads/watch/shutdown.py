@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from lab.core.model import JSON, Raw
-from lab.kubernetes.status import NOT_CREATED, read_status
+from lab.kubernetes.client.status import NOT_CREATED, read_status
 from lab.manifest.workloads import Object, get_mapping
 from lab.nodes.host import Deadline
 from lab.observe.events import Hook

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment.model import Experiment
-from lab.kubernetes.pod_network import API_ADDRESS
+from lab.kubernetes.upstream.pod_network import API_ADDRESS
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
 from lab.rules.statuses import OOM_KILLED

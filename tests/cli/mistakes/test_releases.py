@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from lab.cli.main import main
-from lab.kubernetes import build
+from lab.kubernetes.binaries import build
 from lab.nodes.local.provider import LocalProvider
 from tests.kubernetes.mirror import serve_mirror
 from tests.nodes.cloud import TOKEN, Cloud, serving

@@ -11,7 +11,7 @@ import yaml
 from lab.core.model import CommandError, ParseError, WaitTimeout
 from lab.experiment.cases import Case, OwnerRejection
 from lab.experiment.substitution.table import substitute
-from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Completed, finish_command
 from lab.stages.common import admission
 from tests.helpers.captures import ROOT, cut, edit_json

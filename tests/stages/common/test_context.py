@@ -7,7 +7,7 @@ import pytest
 from lab.core.model import CommandError
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment, read_experiment
-from lab.kubernetes.responses import Response
+from lab.kubernetes.client.responses import Response
 from lab.stages.common import context
 from lab.stages.common.context import StageContext
 from tests.conftest import ROOT

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from unittest.mock import Mock
 
-from lab.kubernetes.responses import LOG_STATUS
+from lab.kubernetes.client.responses import LOG_STATUS
 from lab.nodes.host import UNPACK, Command, Completed, finish_command
 from tests.stages.requests import responses, transcript
 from tests.stages.requests.cluster import FakeCluster

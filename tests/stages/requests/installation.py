@@ -11,7 +11,7 @@ from lab.core.model import Cell, Environment
 from lab.experiment.model import Experiment
 from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.pki import CERTIFICATE_SUBJECTS, Pki
+from lab.kubernetes.upstream.pki import CERTIFICATE_SUBJECTS, Pki
 from lab.nodes.contract import Node
 from tests.conftest import ROOT
 from tests.stages.requests.host import RecordingHost
@@ -46,20 +46,20 @@ def redirect_to(host: RecordingHost) -> Iterator[None]:
         "time.sleep": host.sleep,
         "time.monotonic": lambda: host.cluster.clock.now_s,
         "lab.nodes.local.processes.start": host.start_process,
-        "lab.kubernetes.upstream.LocalHost": lambda: host,
-        "lab.kubernetes.upstream.Api": _build_api,
-        "lab.kubernetes.upstream.find_free_ports": lambda count: range(PORT, PORT + count),
-        "lab.kubernetes.upstream.Pki.make": _make_keys,
+        "lab.kubernetes.upstream.distribution.LocalHost": lambda: host,
+        "lab.kubernetes.upstream.distribution.Api": _build_api,
+        "lab.kubernetes.upstream.distribution.find_free_ports": lambda count: range(PORT, PORT + count),
+        "lab.kubernetes.upstream.distribution.Pki.make": _make_keys,
         # These only read and verify; tests/kubernetes/ covers them.
-        "lab.kubernetes.upstream.read_known_gates": lambda binary: EveryGate(),
-        "lab.kubernetes.upstream.read_log": lambda host, unit: "",
-        "lab.kubernetes.upstream.query_kubelet": Mock(),
-        "lab.kubernetes.upstream.collect_facts": Mock(),
-        "lab.kubernetes.upstream.read_back": _read_back,
-        "lab.kubernetes.upstream.Installation.cpu_s": lambda self: {},
+        "lab.kubernetes.upstream.distribution.read_known_gates": lambda binary: EveryGate(),
+        "lab.kubernetes.upstream.distribution.read_log": lambda host, unit: "",
+        "lab.kubernetes.upstream.distribution.query_kubelet": Mock(),
+        "lab.kubernetes.upstream.distribution.collect_facts": Mock(),
+        "lab.kubernetes.upstream.distribution.read_back": _read_back,
+        "lab.kubernetes.upstream.distribution.Installation.cpu_s": lambda self: {},
         "lab.kubernetes.k3s.collect_facts": Mock(),
         "lab.kubernetes.k3s.read_back": _read_back,
-        "lab.kubernetes.node_check.NodeCheck.check_processes": Mock(),
+        "lab.kubernetes.health.node_check.NodeCheck.check_processes": Mock(),
     }
     with ExitStack() as stack:
         for target, replacement in replacements.items():

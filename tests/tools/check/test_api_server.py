@@ -10,11 +10,11 @@ import yaml
 
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Cell, CommandError
-from lab.kubernetes import api_server
-from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.releases import Releases
-from lab.kubernetes.replies import Reply
-from lab.kubernetes.responses import list_reasons, list_warnings
+from lab.kubernetes.binaries.releases import Releases
+from lab.kubernetes.client.kubectl import Kubectl
+from lab.kubernetes.client.replies import Reply
+from lab.kubernetes.client.responses import list_reasons, list_warnings
+from lab.kubernetes.upstream import api_server
 from lab.nodes.host import Deadline, wait_until
 from lab.tools.check import installing
 from lab.tools.check.discovery import Discovery

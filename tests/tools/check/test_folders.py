@@ -14,8 +14,8 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from lab.cli.main import main
-from lab.kubernetes import api_server
-from lab.kubernetes.releases import Releases
+from lab.kubernetes.binaries.releases import Releases
+from lab.kubernetes.upstream import api_server
 from lab.tools.check.servers import _discover
 from tests.conftest import NEWEST, require_version
 from tests.helpers.captures import ROOT

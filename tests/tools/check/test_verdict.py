@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from lab.cli.main import main
-from lab.kubernetes.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
+from lab.kubernetes.client.replies import REQUIRED, UNKNOWN_FIELD, RejectionCause
 from lab.tools.check.server_answers import RequestOutcome, ServerAnswer, format_answers, parse_answers
 from lab.tools.check.servers import Servers
 from tests.helpers.platforms import run_lab

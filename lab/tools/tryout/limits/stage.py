@@ -12,7 +12,7 @@ from lab.core.formatting import MIB, group_pairs
 from lab.core.model import JSON, CommandError
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_STATS
-from lab.kubernetes.status import NOT_CREATED, Status
+from lab.kubernetes.client.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping
 from lab.observe.starvation import LOAD_FILE
 from lab.rules.quantities import parse_memory_bytes

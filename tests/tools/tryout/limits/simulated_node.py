@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from unittest import mock
 
-from lab.kubernetes.status import read_status
+from lab.kubernetes.client.status import read_status
 from lab.stages.common.context import StageContext
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import collect_workloads

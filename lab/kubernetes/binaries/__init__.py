@@ -1,0 +1,1 @@
+"""Resolve versions, and obtain their binaries."""

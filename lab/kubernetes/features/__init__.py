@@ -1,0 +1,1 @@
+"""The feature gates of a release and of its components."""

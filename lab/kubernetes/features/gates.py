@@ -1,0 +1,126 @@
+"""Decides which feature gates each component gets, and verifies that it applied them."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
+
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, UsageError
+from lab.kubernetes.features.locked_gates import explain_lock, find_locked_value
+from lab.kubernetes.node_facts import parse_feature_gates
+from lab.nodes.host import Command, LocalHost
+
+DEPENDENT_GATES = {
+    "PodLevelResources": (
+        ("InPlacePodLevelResourcesVerticalScaling", 35),
+        ("PodLevelResourceManagers", 36),
+        ("PodLevelResourcesFixKubeletQOSClass", 37),
+        ("PodLevelResourcesFixDefaulting", 37),
+        ("PodLevelResourcesFixInitContainerLimits", 38),
+        ("PerPodPIDLimit", 38),
+    )
+}
+"""Dependent feature gates, with the minor version that added them (pkg/features/kube_features.go)."""
+
+BETA_APIS = {"MutatingAdmissionPolicy": ("admissionregistration.k8s.io/v1beta1", 36)}
+"""Feature gates that also require a beta API, which is off by default, and the minor version with the stable API."""
+
+RELEVANT_GATE = re.compile(r"PodLevel|InPlacePod|QoS|Quota|CPUManager|MemoryManager|Swap|Cgroup|Evict|Limit|DRANode")
+
+ListKnown = Callable[[str], Collection[str]]
+"""Returns the names of the feature gates that a component knows."""
+
+
+def resolve_gates(cell: Cell, component: str) -> dict[str, bool]:
+    """Return the gates that are meant for a component. Dependents of a disabled gate are disabled unless set."""
+    gates = cell.select_gates(component)
+    disabled = [name for name, enabled in gates.items() if not enabled]
+    for name in disabled:
+        for dependent, since in DEPENDENT_GATES.get(name, ()):
+            if cell.minor >= since:
+                gates.setdefault(dependent, False)
+    return gates
+
+
+def read_known_gates(binary: Path) -> frozenset[str]:
+    """Return the feature gates that a component lists in its help."""
+    command = Command(argv=(str(binary), "--help"))
+    help_text = LocalHost().run(command).stdout
+    # The stage in parentheses tells a gate from a key of --runtime-config.
+    return frozenset(re.findall(r"([A-Za-z0-9]+)=true\|false \(", help_text))
+
+
+def accepts_unlisted_gate(apiserver: Path, gate: Gate, version: str) -> bool:
+    """Ask an API server whether it has a gate that the help omits because it is stable or deprecated.
+
+    Raise UsageError if the gate is locked to the other value. All components link the same list of gates.
+    """
+    flag = f"--feature-gates={gate.name}={str(gate.enabled).lower()}"
+    # The gates are set before the version is printed.
+    answer = LocalHost().run(Command(argv=(str(apiserver), flag, "--version"), check=False))
+    if "feature is locked to" in answer.stderr:
+        raise UsageError(explain_lock(gate, version))
+    # Any other objection, such as one about its dependents, may not apply together with the other gates.
+    return "unrecognized feature gate" not in answer.stderr
+
+
+def select_known_gates(cell: Cell, component: str, list_known: ListKnown) -> dict[str, bool]:
+    """Return the gates to set on a component, which would exit if it were given one that it does not know."""
+    gates = resolve_gates(cell, component)
+    return {name: enabled for name, enabled in gates.items() if name in list_known(component)}
+
+
+def check_gates_exist(cell: Cell, list_known: ListKnown) -> None:
+    """Raise UsageError, with a suggestion, for a feature gate that would reach no component."""
+    for gate in cell.gates:
+        components = [gate.component] if gate.component else GATED_COMPONENTS
+        if any(gate.name in list_known(component) for component in components):
+            continue
+        if find_locked_value(gate.name, cell) is not None:
+            raise UsageError(f"{cell.version} no longer has the feature gate {gate.name}, which was locked; remove it")
+        known: set[str] = set()
+        for component in components:
+            known.update(list_known(component))
+        matches = difflib.get_close_matches(gate.name, known, n=1)
+        advice = f"; did you mean {matches[0]}?" if matches else ""
+        if gate.component:
+            raise UsageError(f"the {gate.component} of {cell.version} has no feature gate {gate.name}{advice}")
+        raise UsageError(f"{cell.version} has no feature gate {gate.name}{advice}")
+
+
+def format_gate_flags(gates: Mapping[str, bool], component: str, minor: int = 0) -> list[str]:
+    """Return a component's ``--feature-gates`` and ``--runtime-config`` flags, where needed.
+
+    With ``minor``, a beta API stays off if that version has the stable one. Nodes keep it, as experiments rely on that.
+    """
+    if not gates:
+        return []
+    values = [f"{name}={str(enabled).lower()}" for name, enabled in gates.items()]
+    flags = [f"--feature-gates={','.join(values)}"]
+    apis = [f"{api}=true" for gate, (api, stable) in BETA_APIS.items() if gates.get(gate) and minor < stable]
+    if apis and component == "apiserver":
+        flags.append(f"--runtime-config={','.join(apis)}")
+    return flags
+
+
+def check_gates_applied(gates: Mapping[str, bool], component: str, metrics: str) -> None:
+    """Raise NodeError if a component's metrics contradict the feature gates that it was given."""
+    actual = parse_feature_gates(metrics)
+    for name, enabled in gates.items():
+        if actual.get(name) is not enabled:
+            raise NodeError(f"the {component} was given {name}={enabled}, but its metrics report {actual.get(name)}")
+
+
+def filter_gate_metrics(metrics: str, cell: Cell) -> str:
+    """Return the metric lines of feature gates that affect resources or that the user set."""
+    explicit: set[str] = set()
+    for component in GATED_COMPONENTS:
+        explicit.update(resolve_gates(cell, component))
+    lines = []
+    for line in metrics.splitlines():
+        match = re.match(r'kubernetes_feature_enabled\{name="([^"]+)"', line)
+        if match and (match[1] in explicit or RELEVANT_GATE.search(match[1])):
+            lines.append(line)
+    return "\n".join(lines) + "\n"

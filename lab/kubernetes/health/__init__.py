@@ -1,0 +1,1 @@
+"""Verify a node and its components, and explain their failures."""

@@ -1,0 +1,1 @@
+"""The kubelet's configuration, and its view of the node's memory."""

@@ -1,0 +1,1 @@
+"""Upstream Kubernetes, the distribution of local nodes."""

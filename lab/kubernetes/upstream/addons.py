@@ -1,0 +1,45 @@
+"""Obtains kube-proxy and CoreDNS. A cluster works without them, so a failure is a value and not an error."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.model import Cell, DiskFull, NodeError
+from lab.kubernetes.binaries.download import ChecksumError
+from lab.kubernetes.binaries.releases import COREDNS, KNOWN, KUBE_PROXY, Product, Releases
+from lab.kubernetes.contract import PROJECT_FOLDER
+
+FOLDER = f"{PROJECT_FOLDER}/bin"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Addons:
+    """The local binaries by their path on the node, or else the reason why there are none."""
+
+    files: Mapping[str, Path] = field(default_factory=dict)
+    problem: str = ""
+
+
+def list_products(cell: Cell) -> list[tuple[Product, str]]:
+    """Return the products and versions for a cell. A custom build gets the kube-proxy of its release."""
+    if cell.distro != "upstream":
+        return []
+    release = cell.version.partition("+")[0]
+    return [(KUBE_PROXY, release), (COREDNS, KNOWN["coredns"])]
+
+
+def obtain(releases: Releases, cell: Cell) -> tuple[Addons, str]:
+    """Return the add-ons of a cell, and the errors of all sources if one is unavailable."""
+    files = {}
+    for product, version in list_products(cell):
+        try:
+            binaries = releases.get(product, version)
+        except (ChecksumError, DiskFull):
+            raise
+        except NodeError as error:
+            problem = f"{product.name} {version} could not be downloaded or built"
+            return Addons(problem=problem), str(error)
+        files[f"{FOLDER}/{product.binary}"] = binaries[product.binary].resolve()
+    return Addons(files=files), ""
