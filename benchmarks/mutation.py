@@ -57,7 +57,7 @@ AREAS = {
         [
             "tests/tools/check/test_reading.py",
             "tests/tools/check/test_verdict.py",
-            "tests/tools/tryout/test_pod_changes.py",
+            "tests/tools/tryout/output/test_pod_changes.py",
         ],
     ),
     "reader": (

@@ -79,7 +79,7 @@ def summary(
 
         write_atomically(html, page.render(analyses, grid, read_notes(store)))
     if plots:
-        from lab.report.page import pictures
+        from lab.report import pictures
 
         for name, data in pictures.render_files(analyses[0]).items():
             write_atomically(plots / name, data)
@@ -119,7 +119,7 @@ def mention_set_aside(grid: ResultGrid[Reading]) -> None:
 
 def _show_conclusion(analyses: Sequence[Analysis], grid: ResultGrid[Reading], reader: Reader, store: Store) -> None:
     from lab.cli import closing
-    from lab.report.article import claims as article
+    from lab.report import article_claims as article
     from lab.report.omissions import describe_gaps, describe_omissions
 
     if not analyses:

@@ -18,7 +18,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
-from lab.report.article import claims as article
+from lab.report import article_claims as article
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import (
     REFERENCE,

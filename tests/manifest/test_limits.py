@@ -6,7 +6,7 @@ from lab.core.model import UsageError
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Patch
 from lab.manifest.yaml_values import MAX_DEPTH
-from lab.tools.scan.gitlab.version import read_chart_versions
+from lab.tools.scan.runner_version import read_chart_versions
 
 
 def nest(depth, value="1"):

@@ -22,18 +22,17 @@ from lab.claims.judge import judge
 from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
-from lab.report import export
+from lab.report import export, pictures
 from lab.report.analysis import Analysis, build_analyses, format_versions
+from lab.report.changes.quantities import classify_change
+from lab.report.changes.sides import load_published
 from lab.report.diff import compare as diff
 from lab.report.diff import text as diff_text
-from lab.report.diff.quantities import classify_change
 from lab.report.diff.side_names import load_sides
-from lab.report.diff.sides import load_published
 from lab.report.ending import tables as terminal
 from lab.report.junit import render_junit
 from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
-from lab.report.page import pictures
 from lab.report.summary import markdown as summary
 from lab.report.summary import remarks
 from lab.results.grid import build_grid

@@ -18,8 +18,8 @@ from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_NODE, Interrupted, LabError, ResultsError, combine_exit_codes
 from lab.observe.warnings import list_pod_warnings
+from lab.report import article_claims as article
 from lab.report.analysis import Analysis, build_analyses
-from lab.report.article import claims as article
 from lab.report.ending.news import News
 from lab.report.ending.tables import build_stage_tables
 from lab.report.junit import render_junit

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, evaluate_effect
 from lab.core.model import Cell
+from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
-from lab.report.article import claims as article
 from lab.report.article import values as article_values
 from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, Finding, list_findings
 from lab.report.versions import name_cells

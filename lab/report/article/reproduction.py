@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from lab.claims.language import applies
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Verdict
+from lab.report import article_claims as article
 from lab.report.analysis import Analysis, get_worst
-from lab.report.article import claims as article
 from lab.report.article import values as article_values
 from lab.report.article.remarks import join_with_and
 from lab.report.versions import name_in_sentence

@@ -9,7 +9,7 @@ from typing import Any
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError, sha256_json
 from lab.experiment.cases import HELPERS
-from lab.report.diff.published import Point, Points, Published, read_published
+from lab.report.published import Point, Points, Published, read_published
 from lab.results.identity.compare import Identity
 from lab.results.tables import StageTable
 

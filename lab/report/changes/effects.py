@@ -12,9 +12,9 @@ from lab.answers.differences import OUTCOME, WARNINGS, Difference, Direction, Im
 from lab.answers.documents import Source
 from lab.answers.paths import MISSING, Member, PathDifference, Steps, compare_paths, follow, format_steps
 from lab.manifest.read import KeyPath
-from lab.report.diff.published import Point
-from lab.report.diff.quantities import Quantity
-from lab.report.diff.subjects import Subject
+from lab.report.changes.quantities import Quantity
+from lab.report.changes.subjects import Subject
+from lab.report.published import Point
 
 
 class Effect(enum.IntEnum):

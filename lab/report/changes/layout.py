@@ -13,9 +13,9 @@ from lab.core.markdown import escape_block_start, escape_literal
 from lab.core.texts import printable
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry
+from lab.report.changes.quantities import Quantity
+from lab.report.changes.subjects import NODE
 from lab.report.changes.wording import choose_example, describe_sent, format_whole, join_names, write_title
-from lab.report.diff.quantities import Quantity
-from lab.report.diff.subjects import NODE
 
 HEADINGS = {
     Effect.REJECTED: "Newly rejected",

@@ -12,7 +12,7 @@ from lab.answers.paths import ABSENT, MISSING, Member, follow, format_json, form
 from lab.manifest.workloads import get_mapping
 from lab.report.changes.effects import Change, Effect
 from lab.report.changes.entries import ChangeEntry, read_numbers
-from lab.report.diff.quantities import format_points
+from lab.report.changes.quantities import format_points
 
 ARROW = "→"
 MAX_VALUE_CHARS = 100

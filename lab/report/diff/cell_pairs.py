@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from itertools import product
 
 from lab.core.model import Cell
-from lab.report.diff.sides import CellResults
+from lab.report.changes.sides import CellResults
 from lab.results.reading import Reading
 
 Pair = tuple[CellResults, CellResults]

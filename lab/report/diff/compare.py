@@ -17,6 +17,9 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.substitution.table import NODE
 from lab.report.changes import shared_cores
+from lab.report.changes.quantities import SHARED_CORES, Quantity, classify_change, get_numbers
+from lab.report.changes.sides import CellResults, Description, EffectValue, Side
+from lab.report.changes.subjects import ExperimentSubjects, Subject
 from lab.report.diff.cell_pairs import (
     Pair,
     drop_shared,
@@ -26,10 +29,7 @@ from lab.report.diff.cell_pairs import (
     list_unpaired,
     pair_cells,
 )
-from lab.report.diff.published import Key, Point
-from lab.report.diff.quantities import SHARED_CORES, Quantity, classify_change, get_numbers
-from lab.report.diff.sides import CellResults, Description, EffectValue, Side
-from lab.report.diff.subjects import ExperimentSubjects, Subject
+from lab.report.published import Key, Point
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.results.reading import Reading
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule

@@ -12,8 +12,8 @@ from lab.core.model import Cell, UsageError
 from lab.core.version import Version
 from lab.kubernetes.binaries.cell_names import is_build_folder, list_named_cells
 from lab.report.analysis import Analysis
+from lab.report.changes.sides import Side, build_side, load_published
 from lab.report.diff.cell_pairs import has_only_shared, pair_cells
-from lab.report.diff.sides import Side, build_side, load_published
 from lab.results.choice import get_sort_key, rank
 
 Option = tuple[Side, Mapping[str, str]]

@@ -12,10 +12,10 @@ from lab.core.texts import printable
 from lab.report.changes import shared_cores
 from lab.report.changes.entries import ChangeEntry, list_entries
 from lab.report.changes.layout import Layout, Line, format_markdown, lay_out, summarize
+from lab.report.changes.quantities import SLIGHT, Quantity, format_points
+from lab.report.changes.sides import Side
 from lab.report.changes.wording import ARROW, join_names
 from lab.report.diff.compare import Diff, EffectPair
-from lab.report.diff.quantities import SLIGHT, Quantity, format_points
-from lab.report.diff.sides import Side
 from lab.report.versions import REFERENCE
 
 MAX_PODS = 8

@@ -14,7 +14,7 @@ from lab.core.formatting import group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.article.claims import has_only_bundled_labels, title_effects
+from lab.report.article_claims import has_only_bundled_labels, title_effects
 from lab.report.ending.news import News
 from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly

@@ -10,7 +10,7 @@ from lab.claims.language import Claim
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
-from lab.report.article.claims import has_effect_if_missed
+from lab.report.article_claims import has_effect_if_missed
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly

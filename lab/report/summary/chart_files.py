@@ -23,7 +23,7 @@ def update_charts(folder: Path, analysis: Analysis) -> None:
         marker = _format_marker(analysis, stage)
         if file.is_file() and file.read_bytes().endswith(marker):
             continue
-        from lab.report.page.pictures import render_file
+        from lab.report.pictures import render_file
 
         write_atomically(file, render_file(analysis, stage, "svg") + marker)
 

@@ -10,8 +10,8 @@ from lab.core.bundled import BUNDLED
 from lab.core.markdown import protect
 from lab.core.model import Cell
 from lab.core.texts import read_if_possible
+from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
-from lab.report.article import claims as article
 from lab.report.article import remarks as article_remarks
 from lab.report.article import reproduction
 from lab.report.article.findings import list_findings

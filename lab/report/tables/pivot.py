@@ -10,10 +10,10 @@ from typing import TypeVar, get_args
 from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
+from lab.report import article_claims as article
 from lab.report.analysis import Analysis
-from lab.report.article import claims as article
 from lab.report.article import values as article_values
-from lab.report.diff.published import Points
+from lab.report.published import Points
 from lab.report.tables import evidence
 from lab.report.tables.grids import EVERY_VERSION, Column, Grid, fits_page
 from lab.report.versions import name_cells

@@ -14,7 +14,7 @@ from lab.core.model import JSON, Cell
 from lab.kubernetes.client.replies import RejectionCause
 from lab.report.changes.effects import Change, Effect, parse_path, split_quantity
 from lab.report.changes.entries import ChangeEntry, group_changes
-from lab.report.diff.quantities import Quantity
+from lab.report.changes.quantities import Quantity
 from lab.tools.check.results import PartResult, list_new_causes
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.subjects import build_subject

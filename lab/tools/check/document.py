@@ -5,9 +5,9 @@ from __future__ import annotations
 from lab.core.model import JSON, Cell
 from lab.report.changes.effects import Change
 from lab.report.changes.entries import ChangeEntry
+from lab.report.changes.quantities import format_points
+from lab.report.changes.subjects import Subject
 from lab.report.changes.wording import choose_example, write_title
-from lab.report.diff.quantities import format_points
-from lab.report.diff.subjects import Subject
 from lab.tools.check.results import PartResult
 from lab.tools.check.server_answers import ServerAnswer
 from lab.tools.check.verdict import CheckVerdict

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.core.texts import printable
 from lab.manifest.workloads import Workload, get_mapping
-from lab.tools.scan.gitlab.version import find_job_version
+from lab.tools.scan.runner_version import find_job_version
 
 RUNNER_FIRST = (18, 10, 0)
 RUNNER_FIXED = (19, 5, 0)

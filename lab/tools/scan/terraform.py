@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Callable
 
 from lab.manifest.read import SourceText
-from lab.tools.scan.gitlab.version import convert_chart_version
+from lab.tools.scan.runner_version import convert_chart_version
 
 _HEREDOC = re.compile(r"<<-?(?P<end>\w+)[ \t]*\n(?P<text>.*?)^[ \t]*(?P=end)\b", re.DOTALL | re.MULTILINE)
 _BLOCK = re.compile(r"^(?:resource|module)\b.*?^\}", re.DOTALL | re.MULTILINE)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import group_changes
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.tryout.pod_changes import PodChanges, identify_workload
+from lab.tools.tryout.output.pod_changes import PodChanges, identify_workload
 
 
 def drop_measured(verdict: CheckVerdict, pods: Sequence[PodChanges]) -> CheckVerdict:

@@ -8,7 +8,7 @@ from lab.core.model import JSON
 from lab.tools.check import document as check_document
 from lab.tools.check.document import describe_entry, describe_subject
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.tryout.pod_changes import PodChanges
+from lab.tools.tryout.output.pod_changes import PodChanges
 
 
 def build_document(

@@ -23,7 +23,7 @@ from lab.terminal import console
 from lab.tools.tryout import sizing
 from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE, build_extended_stage
 from lab.tools.tryout.output import cgroups, images, limit
-from lab.tools.tryout.pod_changes import PodChanges
+from lab.tools.tryout.output.pod_changes import PodChanges
 from lab.tools.tryout.rounds import EXTENSION_FILE
 from lab.workloads.watch.helm_hooks import is_installed, list_hooks
 

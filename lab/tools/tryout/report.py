@@ -23,9 +23,9 @@ from lab.tools.tryout.document import build_document
 from lab.tools.tryout.modes import Shown
 from lab.tools.tryout.objects import Checked
 from lab.tools.tryout.output import opening
+from lab.tools.tryout.output.pod_changes import Measured, PodChanges, compare_versions
 from lab.tools.tryout.output.titles import choose_titles
 from lab.tools.tryout.planning import PodPlan, list_errors
-from lab.tools.tryout.pod_changes import Measured, PodChanges, compare_versions
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.run import Ran
 from lab.tools.tryout.trial import Trial

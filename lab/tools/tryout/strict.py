@@ -10,7 +10,7 @@ from lab.core.formatting import count
 from lab.report.changes.effects import Effect
 from lab.stages.common.admission import read_admissions
 from lab.tools.check.verdict import NOTHING_JUDGED, CheckVerdict
-from lab.tools.tryout.pod_changes import Measured, PodChanges
+from lab.tools.tryout.output.pod_changes import Measured, PodChanges
 
 
 def list_failures(

@@ -8,8 +8,8 @@ import pytest
 from lab.claims import history
 from lab.core.model import Verdict
 from lab.experiment.loading import read_experiment
+from lab.report import article_claims as article
 from lab.report.analysis import build_analyses
-from lab.report.article import claims as article
 from lab.report.article.reproduction import describe_for_report, list_sentences
 from lab.report.omissions import describe_gaps
 from lab.report.page import html as page

@@ -5,7 +5,7 @@ from lab.core.texts import printable
 from lab.report.changes.effects import Effect
 from lab.report.changes.entries import list_entries, read_numbers
 from lab.report.changes.layout import Layout, lay_out
-from lab.report.diff.quantities import format_points
+from lab.report.changes.quantities import format_points
 
 
 def check_full_list(rows, lines):

@@ -10,9 +10,9 @@ from lab.answers.differences import compare_answers
 from lab.answers.documents import read_answers
 from lab.report.changes.entries import list_entries
 from lab.report.changes.layout import Layout, format_markdown, lay_out, summarize
-from lab.report.diff.quantities import Quantity
-from lab.report.diff.sides import Description
-from lab.report.diff.subjects import Subject
+from lab.report.changes.quantities import Quantity
+from lab.report.changes.sides import Description
+from lab.report.changes.subjects import Subject
 from lab.stages.common.declarations import EXACT, SETTING
 from lab.terminal.outline import show_lines
 from tests.report.changes.accounting import check_brief_list, check_full_list

@@ -11,12 +11,12 @@ from rich.cells import cell_len
 from lab.claims import history
 from lab.core.model import Environment, Verdict
 from lab.experiment.loading import read_experiment
+from lab.report import pictures
 from lab.report.analysis import build_analyses
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
 from lab.report.explanations import explain_stage
 from lab.report.page import html as page
-from lab.report.page import pictures
 from lab.report.summary import markdown
 from lab.results.grid import build_grid
 from lab.results.reading import read_all

@@ -12,7 +12,7 @@ from lab.manifest.workloads import get_mapping
 from lab.tools.scan.diagnosis import format_title
 from lab.tools.scan.gitlab.releases import Release, find_release
 from lab.tools.scan.gitlab.toml_templates import read_toml
-from lab.tools.scan.gitlab.version import infer_versions
+from lab.tools.scan.runner_version import infer_versions
 
 _HEADER = re.compile(r"^\s*\[\[\s*[\"']?runners[\"']?\s*\]\]", re.MULTILINE | re.IGNORECASE)
 _KEYWORDS = re.compile(r"runner.*kubernetes|kubernetes.*runner", re.DOTALL | re.IGNORECASE)

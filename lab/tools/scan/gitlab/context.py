@@ -11,8 +11,8 @@ from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.tools.scan.diagnosis import ScanDiagnosis
 from lab.tools.scan.gitlab.config import Runner, find_variables
 from lab.tools.scan.gitlab.diagnosis import diagnose_runner
-from lab.tools.scan.gitlab.version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
 from lab.tools.scan.producers import JOB_LABEL
+from lab.tools.scan.runner_version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
 Place = tuple[str, str | None]

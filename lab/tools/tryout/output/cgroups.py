@@ -17,8 +17,8 @@ from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
 from lab.tools.tryout.output import quotas, substitutions
 from lab.tools.tryout.output.measured import MeasuredPod, read_pods
+from lab.tools.tryout.output.pod_changes import PodChanges
 from lab.tools.tryout.output.table import TableLine
-from lab.tools.tryout.pod_changes import PodChanges
 from lab.tools.why.terminal import show_tree
 
 

@@ -17,7 +17,7 @@ from lab.tools.check.closing import name_renderers
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.gap_list import list_gaps
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.tryout.pod_changes import PodChanges
+from lab.tools.tryout.output.pod_changes import PodChanges
 from lab.tools.unjudged.exclusions import Exclusions
 
 NOT_RUN = "The lab has not run the pods' own programs and probes: --real-images does that."

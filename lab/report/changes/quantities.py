@@ -9,9 +9,9 @@ from statistics import median
 from lab.answers.differences import CLASS_SUBJECT, Difference, Direction, Impact
 from lab.core.model import JSON
 from lab.report.analysis import format_value
-from lab.report.diff.published import Key, Point, parse_point
-from lab.report.diff.sides import Description
-from lab.report.diff.subjects import NODE, Subject
+from lab.report.changes.sides import Description
+from lab.report.changes.subjects import NODE, Subject
+from lab.report.published import Key, Point, parse_point
 from lab.stages.common.declarations import EXACT, SETTING, Rule
 
 REFUSED = "refused"

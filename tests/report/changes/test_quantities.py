@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.report.diff.quantities import Quantity, add_measurement
+from lab.report.changes.quantities import Quantity, add_measurement
 from lab.stages.common.declarations import EXACT, SETTING, Rule
 
 

@@ -20,7 +20,7 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.core.texts import printable
 from lab.report.analysis import Analysis
-from lab.report.article.claims import title_effects
+from lab.report.article_claims import title_effects
 from lab.report.tables.grids import Column, Grid
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import explain_gates, name_exactly

@@ -12,7 +12,7 @@ from lab.claims import expressions
 from lab.core.model import Cell
 from lab.observe.raw_lines import RawLine
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.diff.published import Key, Point, read_published
+from lab.report.published import Key, Point, read_published
 from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading

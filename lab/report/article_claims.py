@@ -106,5 +106,5 @@ def _is_bundled(claim: Claim, name: str) -> bool:
 @cache
 def _read_bundled_claims() -> tuple[Claim, ...]:
     """Return the claims as they were released, because the bundled CLAIM.md of a clone is the user's to edit."""
-    text = read_text(Path(__file__).with_name("claims.toml"))
+    text = read_text(Path(__file__).with_name("article_claims.toml"))
     return tuple(Claim(id=name, title=name, line=0, **table) for name, table in tomllib.loads(text).items())

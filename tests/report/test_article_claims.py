@@ -4,7 +4,7 @@ import pytest
 
 from lab.claims import history
 from lab.core.model import Cell
-from lab.report.article import claims as article
+from lab.report import article_claims as article
 from tests.conftest import ROOT
 
 
@@ -13,7 +13,7 @@ from tests.conftest import ROOT
     [("", ""), ("'BestEffort'", "'Burstable'"), ("minor >= 34", "minor >= 35"), ("id: class-empty-block", "id: mine")],
 )
 def test_the_findings_have_the_released_claims(tmp_path, monkeypatch, old, new):
-    """After changing one of these claims for a release, copy its expressions to lab/report/article/claims.toml."""
+    """After changing one of these claims for a release, copy its expressions to lab/report/article_claims.toml."""
     text = (ROOT / "CLAIM.md").read_text()
     (tmp_path / "CLAIM.md").write_text(text.replace(old, new))
     monkeypatch.setattr(article, "BUNDLED", tmp_path)

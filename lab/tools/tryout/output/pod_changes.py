@@ -16,10 +16,10 @@ from lab.manifest.read import KeyPath
 from lab.manifest.workloads import Workload
 from lab.report.changes.effects import Change, Effect, split_quantity
 from lab.report.changes.entries import ChangeEntry, list_entries
+from lab.report.changes.quantities import Quantity
+from lab.report.changes.sides import build_attempt_side
+from lab.report.changes.subjects import NODE, Subject
 from lab.report.diff import compare as diff
-from lab.report.diff.quantities import Quantity
-from lab.report.diff.sides import build_attempt_side
-from lab.report.diff.subjects import NODE, Subject
 from lab.results.reading import Reading
 from lab.stages.kernel import read_failures
 from lab.tools.check.comparing import Comparison

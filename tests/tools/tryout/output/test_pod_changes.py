@@ -18,11 +18,11 @@ from lab.rules.expected import PodTree
 from lab.stages import kernel
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.verdict import CheckVerdict
-from lab.tools.tryout import pod_changes, renderings, strict
-from lab.tools.tryout.output import cgroups, opening
+from lab.tools.tryout import renderings, strict
+from lab.tools.tryout.output import cgroups, opening, pod_changes
 from lab.tools.tryout.output.measured import MeasuredPod, VersionResult
+from lab.tools.tryout.output.pod_changes import Measured, compare_versions
 from lab.tools.tryout.output.table import TableLine
-from lab.tools.tryout.pod_changes import Measured, compare_versions
 from lab.tools.unjudged.exclusions import Exclusions
 from lab.workloads.watch.outcome import Assessment, Cause, Indication, Outcome
 from tests.conftest import ROOT
