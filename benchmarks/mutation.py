@@ -81,13 +81,13 @@ AREAS = {
     "cpu-windows": (
         {
             "lab.stages.cpu.window": ["*"],
-            "lab.stages.common.contention": ["compute_*", "_compute_*", "is_too_busy", "find_load_problems"],
+            "lab.stages.common.other_work.contention": ["compute_*", "_compute_*", "is_too_busy", "find_load_problems"],
             "lab.observe.cpu_times": ["*"],
         },
         ["tests/stages/cpu"],
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
-    "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
+    "admission": ({"lab.preparation.submission.admission": ["*"]}, ["tests/stages/common"]),
     "timeline": (
         {"lab.workloads.pod_history.timeline": ["*"]},
         ["tests/workloads/pod_history", "tests/workloads/steps"],
@@ -119,16 +119,16 @@ AREAS = {
         {
             "lab.core.masks": ["*"],
             "lab.core.partial_text": ["*"],
-            "lab.experiment.escapes": ["*"],
-            "lab.experiment.masking": ["*"],
-            "lab.experiment.secrets": ["*"],
+            "lab.preparation.masks.escapes": ["*"],
+            "lab.preparation.masks.masking": ["*"],
+            "lab.preparation.masks.secrets": ["*"],
             "lab.results.old_rules": ["*"],
-            "lab.stages.common.masked_output": ["*"],
+            "lab.preparation.masks.masked_output": ["*"],
         },
         [
             "tests/claims/test_hidden.py",
-            "tests/experiment/test_masking.py",
-            "tests/stages/common/test_masked_output.py",
+            "tests/preparation/masks/test_masking.py",
+            "tests/preparation/masks/test_masked_output.py",
         ],
     ),
 }

@@ -16,10 +16,10 @@ from queue import SimpleQueue
 import paramiko
 from tabulate import tabulate
 
-from lab.experiment.masking import Masker
 from lab.nodes.host import UNPACK, Command, pack
 from lab.nodes.ssh import KeyPair, SshHost, known_address
 from lab.nodes.streams import Stream
+from lab.preparation.masks.masking import Masker
 from lab.runner.bug_report import CREDENTIAL_PATTERN
 
 MIB = 1 << 20

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from lab.stages.common.declarations import Shape
+from lab.stages.common.values.declarations import Shape
 
 
 class ApiShape(dict[str, Shape]):

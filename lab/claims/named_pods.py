@@ -10,8 +10,8 @@ from lab.claims.language import Claim
 from lab.claims.reads import Mention, Read, list_mentions, list_reads
 from lab.core.formatting import group_pairs
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Shape
 from lab.stages.common.pod_use import Absences
+from lab.stages.common.values.declarations import Shape
 
 VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")
 

@@ -9,7 +9,7 @@ from typing import TypeGuard
 from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
 from lab.claims.reads import find_unknown_choices
-from lab.stages.common.declarations import Choices, Each, PodNames, Shape
+from lab.stages.common.values.declarations import Choices, Each, PodNames, Shape
 
 Variables = Mapping[str, Shape]
 

@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
-from lab.stages.common.declarations import Choices, Each, PodNames, RecordShape, Shape
+from lab.stages.common.values.declarations import Choices, Each, PodNames, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
-from lab.stages.common.declarations import Keys, Shape
-from lab.stages.common.pod_values import name_file
+from lab.stages.common.values.declarations import Keys, Shape
+from lab.stages.common.values.pod_values import name_file
 
 CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable")
 RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage", "hugepages-2Mi", "hugepages-1Gi")

@@ -43,8 +43,8 @@ class Kubernetes:
         architecture: Callable[[], str] = lambda: "amd64",
     ) -> None:
         # Imported lazily: reading stored results does not need its dependencies.
-        from lab.images.cache import ImageCache
         from lab.kubernetes.binaries.releases import Releases
+        from lab.preparation.images.cache import ImageCache
 
         self._cache = cache.absolute()
         self._progress = progress

@@ -9,7 +9,7 @@ import pandas as pd
 
 from lab.results.reading import Reading
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Value
+from lab.stages.common.values.declarations import Value
 
 FIELDS = [field.name for field in fields(Value)]
 

@@ -25,7 +25,7 @@ from lab.report.tables.grids import Column, Grid
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import explain_gates, name_exactly
 from lab.results.tables import StageTable
-from lab.stages.common.tables import Entry, Tone
+from lab.stages.common.values.tables import Entry, Tone
 
 SERIES = ("#0b5fa5", "#a8440a", "#0a6b50", "#7b3b78", "#6d5a00", "#333333", "#666666", "#8a8a8a")
 """The matplotlib colour cycle: readable on white and distinguishable with colour blindness."""

@@ -13,10 +13,10 @@ from lab.core.files import write_atomically
 from lab.core.model import Cell, mask_secrets
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
+from lab.preparation.masks.masked_output import build_masker
 from lab.results.store import read_text
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.stages.common.masked_output import build_masker
 
 CREDENTIAL_PATTERN = re.compile(
     # A private key, also with a prefix on each line as in a journal, or cut off.

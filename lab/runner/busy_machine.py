@@ -10,9 +10,9 @@ from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.starvation import Starvation
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.stages.common.contention import compute_allowance
-from lab.stages.common.load_log import LoadLog
-from lab.stages.common.quiet import BUDGET_S, format_budget
+from lab.stages.common.other_work.contention import compute_allowance
+from lab.stages.common.other_work.load_log import LoadLog
+from lab.stages.common.other_work.quiet import BUDGET_S, format_budget
 from lab.stages.cpu.stage import STAGE as CPU
 
 SAMPLE_S = 1.0

@@ -15,7 +15,7 @@ from lab.claims.shapes import describe_view
 from lab.core.model import UsageError
 from lab.experiment.model import Experiment
 from lab.stages import by_name
-from lab.stages.common import policies
+from lab.stages.common.admissions import policies
 from lab.stages.common.contract import Stage
 
 

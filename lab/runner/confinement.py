@@ -18,7 +18,7 @@ from lab.nodes.local import load, processes
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.starvation import MOST_CONFINED_CPUS
 from lab.runner.cores import Cpus, list_cores
-from lab.stages.common.load_log import LoadLog
+from lab.stages.common.other_work.load_log import LoadLog
 
 logger = logging.getLogger(__name__)
 

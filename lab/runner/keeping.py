@@ -11,10 +11,10 @@ from contextlib import contextmanager, suppress
 from lab.core.model import Cell, LabError, TransportError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.kubernetes import admission_policy
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
+from lab.preparation.images import admission_policy
 from lab.runner.lab import Lab
 
 SYSTEM_NAMESPACE = "kube-system"

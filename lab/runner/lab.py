@@ -9,12 +9,13 @@ from pathlib import Path
 from lab.claims import history
 from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
-from lab.experiment.images import list_sources
 from lab.experiment.model import Experiment
-from lab.images.cache import Image
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
+from lab.preparation.images.cache import Image
+from lab.preparation.images.sources import list_sources
+from lab.preparation.real_images import mask_text
 from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity import node_setup
@@ -24,8 +25,7 @@ from lab.results.store import Attempt, Store
 from lab.runner.cores import Cpus, Turns
 from lab.runner.plan import Plan
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.quiet import WaitBudget
-from lab.stages.common.real_images import mask_text
+from lab.stages.common.other_work.quiet import WaitBudget
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

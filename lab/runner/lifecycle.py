@@ -12,11 +12,11 @@ from lab.core.files import explain_os_error
 from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import ignore_signals, uninterrupted
 from lab.experiment import upgrade_path
-from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
+from lab.preparation.images.node import import_images, list_files
 from lab.runner import busy_machine, keeping
 from lab.runner.announcing import announce_result
 from lab.runner.attempt import store_attempt

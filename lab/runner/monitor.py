@@ -18,7 +18,7 @@ from lab.nodes.streams import Stream
 from lab.observe.starvation import LOAD_FILE
 from lab.runner.confinement import Confinement
 from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Stage
 
 logger = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import Cell
-from lab.images.reference import Reference
+from lab.preparation.images.reference import Reference
 from lab.stages.common.contract import Options, Stage
 
 

@@ -17,7 +17,7 @@ from lab.runner.prebuild import build_missing
 from lab.runner.processes import CellExit, run_in_parallel
 from lab.runner.schedule import split_into_batches
 from lab.runner.validation import prepare_images
-from lab.stages.common.quiet import WaitBudget
+from lab.stages.common.other_work.quiet import WaitBudget
 
 
 def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | None = None) -> int:

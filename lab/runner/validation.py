@@ -10,14 +10,15 @@ from http import HTTPStatus
 from lab.core import node_scripts
 from lab.core.formatting import wrap
 from lab.core.model import Cell, Gate, ResultsError, UsageError
-from lab.experiment import isolation, upgrade_path
-from lab.experiment.images import list_sources
+from lab.experiment import upgrade_path
 from lab.experiment.model import Experiment
 from lab.kubernetes.binaries.download import DownloadError
 from lab.kubernetes.binaries.releases import explain_missing_release, is_known_release
 from lab.kubernetes.features.locked_gates import check_fix_exists, check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
+from lab.preparation.images import isolation
+from lab.preparation.images.sources import list_sources
 from lab.report.omissions import MESSAGE_COLUMNS
 from lab.results.choice import get_sort_key
 from lab.results.edits import name_edits
@@ -29,7 +30,8 @@ from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages import by_name, list_default_names, written
-from lab.stages.common import inside, policies
+from lab.stages.common.admissions import policies
+from lab.stages.common.collecting import inside
 from lab.stages.common.contract import Setup, Stage
 from lab.stages.cpu import loads
 

@@ -14,13 +14,13 @@ from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.stages.common import admission_waits
-from lab.stages.common.admission import ask_pod_security, format_rejection, wait_for_namespace
-from lab.stages.common.context import StageContext
+from lab.preparation.submission.admission import ask_pod_security, format_rejection, wait_for_namespace
+from lab.stages.common.collecting import admission_waits
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Setup, Stage
-from lab.stages.common.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.tables import Entry, Labels, Table
+from lab.stages.common.values.declarations import NOT_COMPARED, Collection, Field, Record, locate_pod
+from lab.stages.common.values.tables import Entry, Labels, Table
 
 FEW_PODS = 20
 """Among more pods, the refused ones are details."""

@@ -25,12 +25,12 @@ from lab.observe.node import (
 from lab.observe.turns import parse_turns
 from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.stages import qos_class
-from lab.stages.common import displacement, inside
-from lab.stages.common.context import REJECTED, StageContext
+from lab.stages.common.collecting import displacement, inside
+from lab.stages.common.collecting.context import REJECTED, StageContext
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.declarations import Collection, Field, Record, Scalar
-from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
+from lab.stages.common.values.declarations import Collection, Field, Record, Scalar
+from lab.stages.common.values.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
+from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 ALL_PODS = "kubepods.slice"
 FAILURES_FILE = "not-running.json"

@@ -12,13 +12,14 @@ from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
 from lab.stages import by_name
-from lab.stages.common import admission_waits, displacement, inside, policies
-from lab.stages.common.context import POD_START_S, RunningPod, StageContext, describe_failures
+from lab.stages.common.admissions import policies
+from lab.stages.common.collecting import admission_waits, displacement, inside
+from lab.stages.common.collecting.context import POD_START_S, RunningPod, StageContext, describe_failures
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Field, Record
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.pod_values import PODS
-from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
+from lab.stages.common.values.declarations import Field, Record
+from lab.stages.common.values.pod_values import PODS
+from lab.stages.common.values.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 pods = partial(Experiment.select_pods, stage="class")
 

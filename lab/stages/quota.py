@@ -27,11 +27,11 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.messages import QUOTA_NOT_READY, QUOTA_REFUSAL
 from lab.rules.qos import Behaviour, classify
 from lab.rules.quantities import parse_quantity
-from lab.stages.common.context import StageContext, poll
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import RESPONSE, Collection, Field, Record, locate_pod
 from lab.stages.common.pod_use import Addition, PodUse
-from lab.stages.common.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
+from lab.stages.common.values.declarations import RESPONSE, Collection, Field, Record, locate_pod
+from lab.stages.common.values.tables import Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}

@@ -16,7 +16,7 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.cases import HELPERS, Case
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, StageSettings
-from lab.stages.common import policies
+from lab.stages.common.admissions import policies
 from lab.stages.common.contract import Stage
 
 _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")

@@ -16,8 +16,8 @@ from lab.experiment.substitution.table import HANDLER, TABLE
 from lab.results.store import Store
 from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
-from lab.stages.common.context import StageContext
-from lab.stages.common.declarations import Each
+from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.values.declarations import Each
 from tests.conftest import ROOT
 from tests.helpers.captures import cell_of
 

@@ -13,7 +13,7 @@ from lab.claims.language import Claim, parse_claims
 from lab.core.model import PRIMARY_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Field, Record
+from lab.stages.common.values.declarations import Field, Record
 from tests.helpers.captures import cell_of, claims, edit_json, edit_text, load
 
 

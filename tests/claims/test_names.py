@@ -12,7 +12,7 @@ from lab.experiment.loading import read_experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.stages import by_name
-from lab.stages.common.declarations import Each
+from lab.stages.common.values.declarations import Each
 from tests.conftest import ROOT
 from tests.helpers.captures import cell_of
 

@@ -29,7 +29,7 @@ from lab.core.model import (
 from lab.release_check import jobs, pairs, running
 from lab.report.changes import shared_cores
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import Rule, Value
+from lab.stages.common.values.declarations import Rule, Value
 from tests.cli.conftest import CLAIM, POD, TEXTS, UNFIXED_TEXTS
 from tests.helpers.bundled_results import ship
 

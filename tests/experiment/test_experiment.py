@@ -15,14 +15,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.core.model import Stamp, UsageError
-from lab.experiment.images import list_sources
 from lab.experiment.loading import read_experiment
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.experiment.upgrade_path import add_upgrade_steps
+from lab.preparation.images.sources import list_sources
+from lab.preparation.submission.admission import read_admissions
 from lab.results.identity.compare import identify_plan
 from lab.stages import by_name
-from lab.stages.common.admission import read_admissions
 from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT
 from tests.helpers.pod_strategies import pods

@@ -16,7 +16,7 @@ from lab.nodes.local import provider
 from lab.observe import starvation
 from lab.runner import confinement
 from lab.stages import qos_class
-from lab.stages.common import context, startup
+from lab.stages.common.collecting import context, startup
 from lab.stages.eviction import hog
 from lab.stages.eviction import stage as eviction
 from lab.workloads.watch import collect

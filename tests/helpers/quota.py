@@ -10,7 +10,7 @@ import yaml
 
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import finish_command
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.tools.tryout import adhoc
 from tests.helpers.manifests import parse_workloads
 from tests.helpers.responses import add_status

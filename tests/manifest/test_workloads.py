@@ -17,7 +17,7 @@ from lab.manifest.pods import build_pod
 from lab.observe.events import read_event
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
-from lab.stages.common.startup import explain_stuck
+from lab.stages.common.collecting.startup import explain_stuck
 from lab.tools.tryout.sizing import size_node
 from lab.tools.why import computing as why
 from lab.tools.why import tree

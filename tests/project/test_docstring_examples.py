@@ -9,7 +9,7 @@ from lab.cli.mistakes import commas
 from lab.observe import raw_lines
 from lab.results.identity import compare
 from lab.rules import qos
-from lab.stages.common import declarations
+from lab.stages.common.values import declarations
 from lab.tools.reader import file_parts
 from lab.workloads.watch import values
 

@@ -43,8 +43,8 @@ from lab.results.standing import Standing
 from lab.results.store import Attempt
 from lab.results.tables import StageTable
 from lab.stages import by_name
-from lab.stages.common.declarations import SAMPLED
-from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
+from lab.stages.common.values.declarations import SAMPLED
+from lab.stages.common.values.pod_values import COUNTER, MEMORY_USAGE
 from lab.stages.cpu import report as cpu_report
 from lab.workloads.steps.values import SHUTDOWN
 from tests.helpers.captures import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims

@@ -19,7 +19,7 @@ from lab.stages.common.contract import Options
 from tests.conftest import ROOT
 from tests.helpers.hog_output import build_hog_output
 from tests.results.test_identity import NEW, OLD, WEB, list_places, make_lab, measure, select_stored  # noqa: F401
-from tests.stages.common.test_policies import build
+from tests.stages.common.admissions.test_policies import build
 
 # ruff: noqa: F811
 STEPS = by_name["steps"]

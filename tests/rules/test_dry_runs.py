@@ -11,8 +11,8 @@ import yaml
 from msgspec import structs
 
 from lab.core.model import UsageError
-from lab.stages.common import admission
-from lab.stages.common.quota_trial import sort_by_turn
+from lab.preparation.submission import admission
+from lab.preparation.submission.quota_trial import sort_by_turn
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
 from lab.tools.check.submitting import submit

@@ -12,7 +12,7 @@ from lab.nodes.local import load
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Starvation, Waits
 from lab.runner import busy_machine, monitor
 from lab.stages import by_name
-from lab.stages.common.load_log import LoadLog
+from lab.stages.common.other_work.load_log import LoadLog
 from tests.runner.test_run import lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
 # ruff: noqa: F811

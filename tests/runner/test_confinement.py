@@ -16,7 +16,7 @@ from lab.runner import busy_machine, confinement
 from lab.runner.confinement import Confinement
 from lab.runner.lifecycle import measure_cell
 from lab.stages import by_name
-from lab.stages.common.load_log import LoadLog
+from lab.stages.common.other_work.load_log import LoadLog
 from tests.helpers.load import sample_confined
 from tests.helpers.own_core import list_schedules, read_schedule
 from tests.runner.test_run import NEW, lab, notes, plan, replaying, usual_signals  # noqa: F401

@@ -12,8 +12,6 @@ import pytest
 
 from lab.core import disks
 from lab.core.model import DiskFull, NodeError, NodeFault, ProviderRefusal
-from lab.images import skopeo
-from lab.images.cache import ImageCache
 from lab.kubernetes.binaries import build
 from lab.kubernetes.binaries.releases import KUBERNETES, Releases
 from lab.kubernetes.upstream import addons
@@ -21,6 +19,8 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import debian, image, kernel, machine, system
 from lab.nodes.local.provider import LocalProvider
+from lab.preparation.images import skopeo
+from lab.preparation.images.cache import ImageCache
 from lab.runner import disk_space
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 

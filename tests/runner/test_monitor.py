@@ -17,8 +17,8 @@ from lab.runner import monitor
 from lab.runner.confinement import Confinement
 from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
-from lab.stages.common import load_log
-from lab.stages.common.load_log import LoadLog
+from lab.stages.common.other_work import load_log
+from lab.stages.common.other_work.load_log import LoadLog
 from tests.helpers.load import sample_idle_node
 
 

@@ -14,7 +14,7 @@ import pytest
 from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault, TransportError, UsageError
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
-from lab.images.reference import Reference
+from lab.preparation.images.reference import Reference
 from lab.runner import cores, lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan

@@ -10,7 +10,7 @@ import pytest
 from lab.observe.node import list_mismatches
 from lab.rules.cgroups import UNITS, Unit
 from lab.stages import kernel
-from lab.stages.common.pod_values import convert_file
+from lab.stages.common.values.pod_values import convert_file
 from tests.helpers.captures import (
     EXPERIMENT,
     Mutant,

@@ -15,7 +15,7 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.schema import to_tuple
 from lab.results.store import Store
 from lab.stages import by_name
-from lab.stages.common.declarations import Each
+from lab.stages.common.values.declarations import Each
 from tests.conftest import ROOT
 from tests.helpers.stored_files import find_files
 

@@ -6,7 +6,7 @@ from lab.core.model import UsageError
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Load, TemplateCase
 from lab.stages import STAGES, WORKLOAD_STAGES, by_name, written
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Setup
 from tests.conftest import ROOT
 from tests.stages.requests.cluster import FakeCluster

@@ -154,7 +154,7 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
     """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
-    from lab.stages.common.admission import format_substitutions
+    from lab.preparation.submission.admission import format_substitutions
 
     if not plan.cells:
         return ["Nothing is missing."]
@@ -197,7 +197,7 @@ def list_node_commands(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _describe_node_access(plan: Plan, lab: Lab) -> list[str]:
-    from lab.experiment.isolation import list_unchecked_settings
+    from lab.preparation.images.isolation import list_unchecked_settings
 
     reach = "this machine and its network" if lab.provider.is_local else "its network"
     settings = list_unchecked_settings(lab.experiment, with_steps=_has_steps(plan))

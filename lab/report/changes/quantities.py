@@ -12,7 +12,7 @@ from lab.report.analysis import format_value
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import NODE, Subject
 from lab.report.published import Key, Point, parse_point
-from lab.stages.common.declarations import EXACT, SETTING, Rule
+from lab.stages.common.values.declarations import EXACT, SETTING, Rule
 
 REFUSED = "refused"
 """The declared response to a request that the API server has rejected."""

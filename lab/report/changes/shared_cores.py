@@ -23,7 +23,7 @@ from lab.report.changes.quantities import Quantity, classify_change
 from lab.report.changes.wording import join_names
 from lab.report.reruns import plan_reruns
 from lab.results.reading import Reading
-from lab.stages.common.declarations import Rule
+from lab.stages.common.values.declarations import Rule
 
 TIMERS = ("shutdown_s",)
 """A grace period runs out at the same time on shared cores. The noise of its rule covers the work that follows, and a

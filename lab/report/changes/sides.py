@@ -18,7 +18,7 @@ from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
-from lab.stages.common.declarations import SAMPLED, SECONDS, Rule, Value
+from lab.stages.common.values.declarations import SAMPLED, SECONDS, Rule, Value
 
 
 class EffectValue(NamedTuple):
@@ -37,7 +37,7 @@ class EffectValue(NamedTuple):
 
 
 class Description(NamedTuple):
-    """These parts of a :class:`lab.stages.common.declarations.Value`."""
+    """These parts of a :class:`lab.stages.common.values.declarations.Value`."""
 
     subject: str = ""
     source: RawLine = ""

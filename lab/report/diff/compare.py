@@ -32,8 +32,8 @@ from lab.report.diff.cell_pairs import (
 from lab.report.published import Key, Point
 from lab.results.contrast import Contrast, combine, contrast, format_changes, list_doubts
 from lab.results.reading import Reading
-from lab.stages.common.declarations import EXACT, SAMPLED, Rule
-from lab.stages.common.pod_values import CLASS_FIELDS
+from lab.stages.common.values.declarations import EXACT, SAMPLED, Rule
+from lab.stages.common.values.pod_values import CLASS_FIELDS
 
 FindSubject = Callable[[str], Subject]
 """Returns the pod with a name, or the node for an empty one."""

@@ -14,7 +14,7 @@ from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sent
 from lab.report.versions import describe_gates_in_sentence
 from lab.results.reading import Reading
 from lab.stages import by_name
-from lab.stages.common.tables import Entry, Labels
+from lab.stages.common.values.tables import Entry, Labels
 
 MAX_ITEMS = 3
 """The number of values, and of claims with one verdict, that a line names."""

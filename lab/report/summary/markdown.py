@@ -13,7 +13,7 @@ from lab.report.summary.layout import lay_out
 from lab.report.tables.grids import Grid, split
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
-from lab.stages.common.tables import Entry
+from lab.stages.common.values.tables import Entry
 
 ARTICLE_ROW = "↳ *in the article*"
 

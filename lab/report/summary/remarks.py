@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from lab.core.markdown import protect
 from lab.core.model import Cell, Verdict
+from lab.preparation.submission import admission
 from lab.report.analysis import Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.omissions import group_invalid, sort_for_display
@@ -14,7 +15,6 @@ from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
-from lab.stages.common import admission
 
 VERDICT_LABELS = {
     Verdict.HELD: "✅ held",

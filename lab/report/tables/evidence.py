@@ -11,7 +11,7 @@ from lab.report.versions import name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
 from lab.rules.qos import CLASS_GATES
-from lab.stages.common.tables import UNKNOWN, Entry, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Table
 from lab.stages.eviction.observation import Evictions
 
 COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}

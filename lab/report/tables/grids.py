@@ -9,7 +9,7 @@ from itertools import chain
 
 from lab.core.formatting import group_pairs
 from lab.report.analysis import PLACEHOLDER
-from lab.stages.common.tables import Entry
+from lab.stages.common.values.tables import Entry
 
 PAGE_PX = 830
 """The width of a Markdown file on GitHub."""

@@ -18,7 +18,7 @@ from lab.report.tables import evidence
 from lab.report.tables.grids import EVERY_VERSION, Column, Grid, fits_page
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
-from lab.stages.common.tables import UNKNOWN, Entry, Section, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Section, Table
 
 Key = TypeVar("Key")
 Row = tuple[str, ...]

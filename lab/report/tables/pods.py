@@ -12,7 +12,7 @@ from lab.report.analysis import Analysis
 from lab.report.tables.grids import Grid
 from lab.report.tables.pivot import merge_tables
 from lab.rules.expected import REGULAR_CONTAINER
-from lab.stages.common.tables import Entry, Labels, Table, label_pods
+from lab.stages.common.values.tables import Entry, Labels, Table, label_pods
 
 POD_LIST = re.compile(r"(\d+-)?pods(-.+)?\.json")
 OWN_PODS = ("probe",)

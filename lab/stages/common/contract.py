@@ -15,16 +15,16 @@ from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.core.node_scripts import hash_scripts
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
-from lab.stages.common import policies
-from lab.stages.common.contention import MAX_OTHER_WORK
-from lab.stages.common.declarations import Record, Value
+from lab.stages.common.admissions import policies
+from lab.stages.common.other_work.contention import MAX_OTHER_WORK
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.tables import Columns, Labels, Table
+from lab.stages.common.values.declarations import Record, Value
+from lab.stages.common.values.tables import Columns, Labels, Table
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from lab.stages.common.context import StageContext
+    from lab.stages.common.collecting.context import StageContext
 
 ObservationT = TypeVar("ObservationT", default=Any)
 

@@ -11,7 +11,7 @@ from lab.experiment.cases import HELPERS, list_containers
 from lab.experiment.loads import SPIN
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Load, to_tuple
-from lab.stages.common.contention import NEIGHBOURS
+from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
 """The input of a stamp that tells a written number of processes from one for each CPU, which can render the same."""

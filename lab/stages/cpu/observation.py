@@ -13,7 +13,7 @@ from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
 from lab.observe.steal_advice import PROVIDER, advise_on_steal
-from lab.stages.common.tables import format_range
+from lab.stages.common.values.tables import format_range
 from lab.stages.cpu.window import WindowUsage, parse_window
 
 

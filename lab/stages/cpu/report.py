@@ -10,8 +10,8 @@ from lab.core.formatting import count
 from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
-from lab.stages.common.contention import summarize_load
-from lab.stages.common.tables import (
+from lab.stages.common.other_work.contention import summarize_load
+from lab.stages.common.values.tables import (
     UNKNOWN,
     Columns,
     Entry,

@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.model import JSON, NodeError
 from lab.core.signals import defer_signals
-from lab.stages.common.contention import compute_allowance, compute_load
+from lab.stages.common.other_work.contention import compute_allowance, compute_load
 
 LAUNCH_S = 1.0
 """The time that the node needs to start the window's script."""

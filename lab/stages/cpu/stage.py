@@ -26,12 +26,14 @@ from lab.observe.node import sum_reserved_milli
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.common import displacement, helper_pods, quiet
-from lab.stages.common.contention import compute_load, is_too_busy, order_pods
-from lab.stages.common.context import RunningPod, StageContext, poll
+from lab.stages.common.admissions import helper_pods
+from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting.context import RunningPod, StageContext, poll
+from lab.stages.common.collecting.startup import explain_stuck
 from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.common.other_work import quiet
+from lab.stages.common.other_work.contention import compute_load, is_too_busy, order_pods
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.startup import explain_stuck
 from lab.stages.cpu import loads
 from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
 from lab.stages.cpu.observation import explain_missing, list_turns, parse

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from lab.observe.steal_advice import advise_on_steal
 from lab.stages.common.contract import Disturbance
-from lab.stages.common.tables import format_range
+from lab.stages.common.values.tables import format_range
 from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group_steal, is_complete
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 

@@ -6,7 +6,7 @@ import statistics
 from collections.abc import Callable
 from dataclasses import replace
 
-from lab.stages.common.declarations import (
+from lab.stages.common.values.declarations import (
     NOT_COMPARED,
     SAMPLED,
     Alias,

@@ -13,7 +13,7 @@ from lab.core.model import ParseError
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import MAX_OTHER_WORK, MachineLoad, compute_load, find_load_problems
+from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad, compute_load, find_load_problems
 from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6

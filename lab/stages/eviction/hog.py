@@ -16,7 +16,7 @@ from lab.kubernetes.kubelet import pressure
 from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.host import Deadline
 from lab.observe.lines import parse_records
-from lab.stages.common.context import RunningPod, StageContext, poll
+from lab.stages.common.collecting.context import RunningPod, StageContext, poll
 from lab.stages.eviction.crossing import Available, find_miss
 from lab.stages.eviction.headroom import SAMPLE_S
 from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold

@@ -10,7 +10,7 @@ from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
-from lab.stages.common.tables import (
+from lab.stages.common.values.tables import (
     UNKNOWN,
     Entry,
     Labels,

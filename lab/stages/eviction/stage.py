@@ -28,8 +28,9 @@ from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
-from lab.stages.common import displacement, helper_pods
-from lab.stages.common.context import StageContext
+from lab.stages.common.admissions import helper_pods
+from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.stages.eviction import headroom, hog, working_sets

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from lab.stages.common.declarations import (
+from lab.stages.common.values.declarations import (
     NOT_COMPARED,
     SAMPLED,
     Alias,

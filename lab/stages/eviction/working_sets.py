@@ -14,8 +14,8 @@ from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Deadline
 from lab.observe.lines import Record, filter_by_kind, parse_records
-from lab.stages.common.context import RunningPod, StageContext, describe_failures, poll
-from lab.stages.common.startup import explain_stuck
+from lab.stages.common.collecting.context import RunningPod, StageContext, describe_failures, poll
+from lab.stages.common.collecting.startup import explain_stuck
 
 STATUS_S = 20.0
 """The time limit for the API server to learn why a pod stopped."""

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from lab.experiment.masking import Masker
 from lab.kubernetes.client.replies import REQUIRED, RejectionCause
 from lab.manifest.workloads import Object, get_name
+from lab.preparation.masks.masking import Masker
 
 _PLAIN_PATH = re.compile(r"[A-Za-z][A-Za-z.]*")
 """What follows may be a key, and with ``{password:value}`` a key contains the value."""

@@ -8,11 +8,9 @@ from pathlib import Path
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.cases import Case
-from lab.experiment.images import BUILT_IN, list_sources
 from lab.experiment.loading import assemble_experiment
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.images.reference import Reference
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.owners import select_owner
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
@@ -26,6 +24,8 @@ from lab.manifest.workloads import (
     get_mapping,
     get_namespace,
 )
+from lab.preparation.images.reference import Reference
+from lab.preparation.images.sources import BUILT_IN, list_sources
 from lab.tools.pods.scope import cite, select_security_labels
 from lab.tools.tryout import namespaces
 from lab.tools.tryout.namespaces import ADMITTING, get_name

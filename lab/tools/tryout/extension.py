@@ -17,7 +17,7 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.nodes.host import Command, Deadline
 from lab.observe.starvation import LOAD_FILE
-from lab.stages.common.context import StageContext, poll
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.tools.tryout import rounds, storage
 from lab.tools.tryout.rounds import Round
 from lab.workloads.pod_history.timeline import Kind

@@ -18,9 +18,8 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan, new_run_id
 from lab.runner.schedule import set_parallel
 from lab.runner.validation import validate
-from lab.stages import kernel_turns
 from lab.stages.common.contract import Options, Stage
-from lab.tools.tryout import adhoc, renderings, sizing
+from lab.tools.tryout import adhoc, kernel_stage, renderings, sizing
 from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.networks import keep_networks
 from lab.tools.tryout.trial import Trial
@@ -165,7 +164,7 @@ def _plan_group(
     lab = trial.nodes.make_lab(experiment, trial.flags.results or folder)
     stages = mode.list_stages(workloads)
     if len(turns) > 1 or counted:
-        stages = (kernel_turns.build_stage([list(map(make_pod_name, turn)) for turn in turns]),)
+        stages = (kernel_stage.build_stage([list(map(make_pod_name, turn)) for turn in turns]),)
     stages = tuple(map(_mark_verdict, stages))
     plan = replace(_build_plan(cells, stages, keeps=mode.keeps), kept_images=kept_images)
     plan = set_parallel(plan, lab, None, USED_MIB + needs.memory_mib)

@@ -10,7 +10,7 @@ from functools import partial
 from lab.core.model import Cell
 from lab.manifest.workloads import Workload
 from lab.stages import dry_run
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.terminal import console
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.installing import remove_all

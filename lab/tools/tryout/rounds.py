@@ -14,8 +14,8 @@ from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.stages.common.admission import read_admissions
-from lab.stages.common.context import StageContext
+from lab.preparation.submission.admission import read_admissions
+from lab.stages.common.collecting.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing
 from lab.tools.tryout.traffic import Ports, Traffic, is_idle, parse_ports, parse_traffic

@@ -7,7 +7,7 @@ from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes import journal
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import STORAGE_CHECK_PATTERN, find_storage_check_s
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.observation import WatchedPod
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from operator import attrgetter
 
 from lab.observe.starvation import Starvation, to_unknown_part
-from lab.stages.common.declarations import Field
+from lab.stages.common.values.declarations import Field
 from lab.workloads.pod_history.containers import ContainerRecord
 
 

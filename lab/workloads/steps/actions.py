@@ -12,8 +12,8 @@ from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
-from lab.stages.common.admission import wait_for_namespace
-from lab.stages.common.context import StageContext, poll
+from lab.preparation.submission.admission import wait_for_namespace
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.steps import hog
 from lab.workloads.steps.answers import ActionResult, combine_responses
 from lab.workloads.steps.commands import run_command, send_patch

@@ -6,9 +6,9 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.experiment.masking import Masker
 from lab.kubernetes.client.kubectl import require_response
 from lab.nodes.host import Completed
+from lab.preparation.masks.masking import Masker
 
 UNSUPPORTED = ("no matches for kind", "field not declared in schema")
 """Responses of an API server that lacks a kind or a field. kubectl prints them without a status reason."""

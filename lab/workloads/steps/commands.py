@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from lab.core.model import CommandError, WaitTimeout
 from lab.experiment.schema import NAMESPACE, Exec, Patch
-from lab.experiment.secrets import find_patched_secret
 from lab.nodes.host import Command, Completed
-from lab.stages.common.context import StageContext
+from lab.preparation.masks.secrets import find_patched_secret
+from lab.stages.common.collecting.context import StageContext
 from lab.workloads.steps.answers import ActionResult, join_output
 
 COMMAND_EXIT = re.compile(r"command terminated with exit code (\d+)\n?\Z")

@@ -12,7 +12,7 @@ from lab.kubernetes.client.status import read_status
 from lab.kubernetes.health.node_check import start_units
 from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.host import Command, Deadline
-from lab.stages.common.context import StageContext, poll
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.steps.answers import ActionResult
 
 REJECTIONS = re.compile(r"^kubelet_admission_rejections_total\{.*\} (\d+)$", re.MULTILINE)

@@ -13,7 +13,7 @@ from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.nodes.host import Command, Deadline
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.common.context import StageContext, poll
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.eviction.crossing import Available
 from lab.stages.eviction.hog import give_up
 

@@ -13,7 +13,7 @@ from lab.claims.api_objects import ApiObject, ApiShape
 from lab.core.partial_text import TextReader
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.pods import ListedPod
-from lab.stages.common.declarations import Each, Shape
+from lab.stages.common.values.declarations import Each, Shape
 
 POD_STATUS = "PodStatus"
 RESOURCE_LIST = "ResourceList"

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from lab.observe.engine import Engine
 from lab.observe.pods import has_readiness_probes
+from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.real_images import UNREPRESENTATIVE
-from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.values.tables import Entry, Labels, Table, Tone, format_known, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
 from lab.workloads.pod_history.jvm_kills import explain_jvm_kills

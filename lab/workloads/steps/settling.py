@@ -11,8 +11,8 @@ from lab.core.model import JSON, NodeError
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
-from lab.stages.common.context import StageContext
-from lab.stages.common.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
+from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.collecting.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
 
 RETRY_S = 15.0
 """The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""

@@ -8,8 +8,8 @@ from lab.nodes.host import Command
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, select_lines
 from lab.observe.pods import parse_lab_pods
-from lab.stages.common import inside
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting import inside
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.kernel import save_extra_files
 from lab.workloads.steps.changes import CHANGES_FILE
 from lab.workloads.steps.components import list_restarts

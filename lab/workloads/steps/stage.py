@@ -13,15 +13,15 @@ from dataclasses import replace
 from typing import Any
 
 from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
-from lab.experiment.masking import Masker
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Step
-from lab.experiment.secrets import strip_step
-from lab.stages.common import inside
-from lab.stages.common.context import StageContext
+from lab.preparation.masks.masked_output import build_masker, mask_output
+from lab.preparation.masks.masking import Masker
+from lab.preparation.masks.secrets import strip_step
+from lab.preparation.real_images import strip_secrets
+from lab.stages.common.collecting import inside
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.masked_output import build_masker, mask_output
-from lab.stages.common.real_images import strip_secrets
 from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
 from lab.workloads.steps import hog, pod_use

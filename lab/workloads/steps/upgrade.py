@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from lab.core.markdown import escape, table
-from lab.stages.common.tables import Labels
+from lab.stages.common.values.tables import Labels
 from lab.workloads.steps.observation import PodSnapshot, StepResult, StepResults
 
 COMPONENT_TITLES = {"apiserver": "API server", "kubelet": "kubelet"}

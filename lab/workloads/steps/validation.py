@@ -5,9 +5,9 @@ from __future__ import annotations
 from lab.core.model import LabError, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Step, to_tuple
+from lab.preparation.real_images import validate_pods
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.contract import Setup
-from lab.stages.common.real_images import validate_pods
 from lab.workloads.steps.components import list_restarts
 from lab.workloads.steps.replaced import explain_replaced
 from lab.workloads.steps.waits import validate_condition

@@ -6,9 +6,9 @@ from collections.abc import Set
 
 from lab.observe.node import FILES
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.declarations import EXACT, SETTING, Field, Value
-from lab.stages.common.pod_values import name_file
-from lab.stages.common.tables import Entry, Labels
+from lab.stages.common.values.declarations import EXACT, SETTING, Field, Value
+from lab.stages.common.values.pod_values import name_file
+from lab.stages.common.values.tables import Entry, Labels
 from lab.stages.kernel import format_with_unit
 from lab.workloads.steps.observation import StepResults
 from lab.workloads.steps.values import RECORD

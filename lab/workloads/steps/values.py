@@ -9,8 +9,8 @@ from typing import Any
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
 from lab.observe.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
-from lab.stages.common import pod_values
-from lab.stages.common.declarations import (
+from lab.stages.common.values import pod_values
+from lab.stages.common.values.declarations import (
     NONE,
     NOT_COMPARED,
     RESPONSE,

@@ -14,7 +14,7 @@ from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import MARKS, parse_events, select_lines
-from lab.stages.common.context import StageContext, poll
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.steps.settling import SettleWatch
 
 SETTLED = "settled"

@@ -13,13 +13,13 @@ from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.host import Command, Deadline
 from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
-from lab.stages.common import helper_pods
-from lab.stages.common.contention import count_neighbour_processes, order_pods
-from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
+from lab.preparation.masks.masked_output import mask_output
+from lab.preparation.real_images import validate_pods
+from lab.stages.common.admissions import helper_pods
+from lab.stages.common.collecting.context import POD_START_S, StageContext, describe_failures, poll
+from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.contract import Setup
-from lab.stages.common.masked_output import mask_output
-from lab.stages.common.real_images import validate_pods
-from lab.stages.common.startup import StartWatch
+from lab.stages.common.other_work.contention import count_neighbour_processes, order_pods
 from lab.workloads.pod_history.timeline import OOM_KILL_MARK
 from lab.workloads.watch.helm_hooks import POST_INSTALL, PRE_INSTALL
 from lab.workloads.watch.history import History

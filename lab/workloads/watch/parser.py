@@ -20,8 +20,14 @@ from lab.observe.starvation import Starvation, Waits
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import HOOK_ERROR, STARTING
-from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
-from lab.stages.common.startup import IMAGE_FAULTS, StuckCause, describe_hook, explain_stuck, find_running_hook
+from lab.stages.common.collecting.startup import (
+    IMAGE_FAULTS,
+    StuckCause,
+    describe_hook,
+    explain_stuck,
+    find_running_hook,
+)
+from lab.stages.common.other_work.contention import MachineLoad, compute_load, find_load_problems
 from lab.workloads.pod_history.container_logs import ContainerLog
 from lab.workloads.pod_history.containers import Run, count_restarts, find_timing_starvation, select_events
 from lab.workloads.pod_history.jvm_kills import explain_jvm_kills

@@ -14,9 +14,9 @@ from lab.nodes.host import Deadline
 from lab.observe.events import Hook
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.observe.starvation import Starvation, Waits
+from lab.preparation.masks.masked_output import mask_output
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.stages.common.context import StageContext, poll
-from lab.stages.common.masked_output import mask_output
+from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.pod_history.timeline import Event, Evidence, Kind, Timeline
 from lab.workloads.watch.collect import read_pod_events, save_logs
 from lab.workloads.watch.history import History

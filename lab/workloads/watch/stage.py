@@ -12,12 +12,12 @@ from lab.experiment.model import Experiment
 from lab.kubernetes.upstream.pod_network import API_ADDRESS
 from lab.observe.events import Probe
 from lab.observe.starvation import Starvation
+from lab.preparation.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.rules.statuses import OOM_KILLED
-from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import Options, Stage
+from lab.stages.common.other_work.contention import summarize_load
 from lab.stages.common.pod_use import PodUse
-from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
-from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table
 from lab.workloads.pod_history.timeline import Kind
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod

@@ -13,7 +13,7 @@ from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
 from lab.observe.inside import Sourced
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import to_unknown_part
-from lab.stages.common.declarations import (
+from lab.stages.common.values.declarations import (
     NOT_COMPARED,
     SAMPLED,
     Alias,

@@ -13,7 +13,7 @@ from lab.report.changes.layout import Layout, format_markdown, lay_out, summariz
 from lab.report.changes.quantities import Quantity
 from lab.report.changes.sides import Description
 from lab.report.changes.subjects import Subject
-from lab.stages.common.declarations import EXACT, SETTING
+from lab.stages.common.values.declarations import EXACT, SETTING
 from lab.terminal.outline import show_lines
 from tests.report.changes.accounting import check_brief_list, check_full_list
 

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.report.changes.quantities import Quantity, add_measurement
-from lab.stages.common.declarations import EXACT, SETTING, Rule
+from lab.stages.common.values.declarations import EXACT, SETTING, Rule
 
 
 def build(a, b, rule, **fields):

@@ -5,7 +5,7 @@ import pytest
 from lab.core.model import Cell, Gate
 from lab.report.tables.pivot import merge_tables
 from lab.report.versions import name_cells
-from lab.stages.common.tables import UNKNOWN, Entry, Measurement, Table
+from lab.stages.common.values.tables import UNKNOWN, Entry, Measurement, Table
 
 ROW = ("web",)
 

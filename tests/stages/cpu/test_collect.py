@@ -9,10 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 from lab.nodes.local import load
-from lab.stages.common import quiet
 from lab.stages.common.contract import Options
-from lab.stages.common.load_log import LoadLog
-from lab.stages.common.quiet import WaitBudget
+from lab.stages.common.other_work import quiet
+from lab.stages.common.other_work.load_log import LoadLog
+from lab.stages.common.other_work.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import GIVEN_UP, MAX_OTHER_CORES, parse_window
 from tests.helpers.captures import EXPERIMENT

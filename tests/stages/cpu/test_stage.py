@@ -8,7 +8,7 @@ import re
 import pytest
 
 from lab.claims.judge import judge
-from lab.stages.common.contention import order_pods
+from lab.stages.common.other_work.contention import order_pods
 from lab.stages.cpu import stage as cpu
 from tests.helpers import captures
 from tests.helpers.captures import (

@@ -20,7 +20,7 @@ from lab.results.identity import revisions
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.stages.common.contract import Options
-from lab.stages.common.quiet import WaitBudget
+from lab.stages.common.other_work.quiet import WaitBudget
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.window import STEAL_DIFFERENCE
 from lab.tools.tryout.output import cgroups

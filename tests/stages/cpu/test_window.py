@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.stages.common.contention import MachineLoad, compute_load
+from lab.stages.common.other_work.contention import MachineLoad, compute_load
 from lab.stages.cpu import window as cpu_window
 from lab.stages.cpu.window import WindowUsage, find_problems, parse_window
 from tests.conftest import ROOT

@@ -15,7 +15,7 @@ from lab.experiment.loading import assemble_experiment
 from lab.nodes import host, page_cache
 from lab.nodes.host import Completed
 from lab.stages import by_name
-from lab.stages.common.context import RunningPod
+from lab.stages.common.collecting.context import RunningPod
 from lab.stages.common.contract import Options
 from lab.stages.eviction import headroom, working_sets
 from tests.helpers.captures import EXPERIMENT

@@ -13,7 +13,7 @@ from lab.kubernetes.contract import Cluster
 from lab.results.identity import revisions
 from lab.results.store import Store
 from lab.stages import by_name
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from tests.conftest import ROOT
 from tests.stages.requests.cluster import FakeCluster

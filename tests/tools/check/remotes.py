@@ -15,7 +15,7 @@ import bcrypt
 from tests.helpers import servers
 from tests.helpers.git import Repository
 from tests.helpers.images import pack
-from tests.images import conftest as registries
+from tests.preparation.images import conftest as registries
 from tests.tools.check.samples import write_files, write_object
 
 USER = "deployer"

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from lab.experiment.masking import Masker
+from lab.preparation.masks.masking import Masker
 from lab.workloads.pod_history.timeline import Evidence, Timeline
 from tests.helpers.raw import read_raw
 from tests.helpers.selection import scale_examples

@@ -13,7 +13,7 @@ from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
 from lab.stages import by_name
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.workloads.steps import stage
 from lab.workloads.steps.actions import execute
 from lab.workloads.steps.hog import HOG_UNIT

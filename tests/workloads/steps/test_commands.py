@@ -10,10 +10,10 @@ from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
 from lab.core.partial_text import CUT, get_parts
 from lab.experiment.cases import Case
 from lab.experiment.loading import read_experiment
-from lab.experiment.masking import Masker
 from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Completed
 from lab.nodes.own_host import HostOptions, OwnHostProvider
+from lab.preparation.masks.masking import Masker
 from lab.stages.common.contract import Setup
 from lab.workloads.steps import stage
 from lab.workloads.steps.answers import MAX_OUTPUT_CHARS, ActionResult

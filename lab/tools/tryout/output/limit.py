@@ -13,10 +13,10 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.preparation.real_images import UNREPRESENTATIVE
+from lab.preparation.submission.admission import read_admissions
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
-from lab.stages.common.admission import read_admissions
-from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.terminal import console
 from lab.tools.tryout.limits.answers import (
     describe_found,

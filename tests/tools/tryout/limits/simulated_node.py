@@ -13,7 +13,7 @@ from types import SimpleNamespace
 from unittest import mock
 
 from lab.kubernetes.client.status import read_status
-from lab.stages.common.context import StageContext
+from lab.stages.common.collecting.context import StageContext
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import collect_workloads
 from lab.tools.tryout import adhoc

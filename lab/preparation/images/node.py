@@ -1,0 +1,37 @@
+"""Puts images on a node: their blobs arrive with the node's other files, and containerd imports them in one call."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.nodes.host import Command, Host
+from lab.preparation.images.cache import Image
+
+LAYOUT = "/var/lib/lab-images"
+IMPORT_S = 1800.0
+IMPORT = f"""\
+cd {LAYOUT} && cat >index.json && echo '{{"imageLayoutVersion": "1.0.0"}}' >oci-layout &&
+tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.io images import --local \\
+    --label io.cri-containerd.pinned=pinned - && sync
+"""
+
+
+def list_files(images: Sequence[Image]) -> dict[str, Path]:
+    """Return the blobs by their path on the node. A layer of several images is listed once."""
+    files = {}
+    for image in images:
+        for blob in image.layout.glob("blobs/*/*"):
+            files[f"{LAYOUT}/{blob.relative_to(image.layout)}"] = blob
+    return files
+
+
+def import_images(host: Host, images: Sequence[Image]) -> None:
+    """Unpack the images under the references that the pods use, and pin them against garbage collection."""
+    manifests = []
+    for image in images:
+        annotations = {"io.containerd.image.name": str(image.reference)}
+        manifests.append(image.read_descriptor() | {"annotations": annotations})
+    index = json.dumps({"schemaVersion": 2, "manifests": manifests})
+    host.run(Command(argv=("sh", "-c", IMPORT), stdin=index.encode(), timeout_s=IMPORT_S))

@@ -1,0 +1,1 @@
+"""Keep the values of Secrets out of results and logs."""

@@ -1,0 +1,44 @@
+"""What the stages share that run pods with their own images: validation, and keeping Secrets out of results."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from lab.core.model import UsageError
+from lab.experiment.loads import build_command
+from lab.experiment.model import Experiment
+from lab.experiment.render import render_objects
+from lab.experiment.schema import Load
+from lab.preparation.masks.masked_output import build_masker, list_objects
+from lab.preparation.masks.secrets import strip_values, validate_values
+
+UNREPRESENTATIVE = (
+    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls and clock "
+    "readings cost over 100 times more, and the threads of a process share one CPU."
+)
+
+
+def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
+    """Raise UsageError unless these pods can run their own programs."""
+    idle_command = build_command(Load())
+    for name in names:
+        case = experiment.cases[name]
+        commands = (build_command(case.get_load(container)) for container in case.containers)
+        if any(command != idle_command for command in commands):
+            raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
+    validate_values(list_objects(experiment))
+
+
+def mask_text(experiment: Experiment, text: str) -> str:
+    """Mask the experiment's Secrets in a text that does not pass through a stage's context."""
+    return build_masker(experiment).mask(text)
+
+
+def strip_secrets(experiment: Experiment, manifests: Mapping[str, str]) -> dict[str, str]:
+    """Return rendered cases without the values of Secrets, for a stamp."""
+    stripped = dict(manifests)
+    for name in manifests:
+        case = experiment.cases[name]
+        if case.objects:
+            stripped[name] = render_objects(map(strip_values, case.objects), case.namespace)
+    return stripped

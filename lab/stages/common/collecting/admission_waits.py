@@ -1,0 +1,66 @@
+"""Wait until the quotas and policies that a stage has applied take part in admission."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from lab.core.model import JSON
+from lab.experiment.schema import NAMESPACE
+from lab.nodes.host import Deadline
+from lab.preparation.submission.quota_usage import list_quotas
+from lab.stages.common.collecting.context import StageContext, poll
+
+WAIT_S = 60.0
+POLICY_GROUP = "admissionregistration.k8s.io"
+PROBE = "lab-policy-probe"
+_PROBE_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["podtemplates"]}
+_PROBE_POLICY = {
+    "ValidatingAdmissionPolicy": {
+        "matchConstraints": {"resourceRules": [_PROBE_RULE]},
+        "validations": [{"expression": "false", "message": PROBE}],
+    },
+    "ValidatingAdmissionPolicyBinding": {"policyName": PROBE, "validationActions": ["Warn"]},
+}
+
+
+def wait_for_quotas(ctx: StageContext) -> None:
+    """Wait for the status of every quota in the lab's namespace. Admission ignores a quota without one."""
+
+    def probe() -> tuple[bool, str]:
+        quotas = list_quotas(ctx.kubectl, NAMESPACE)
+        pending = [quota["metadata"]["name"] for quota in quotas if not _is_counted(quota)]
+        return not pending, f"the quota controller has not counted {', '.join(pending)}"
+
+    poll(ctx, "the quotas to apply", probe, Deadline.after(WAIT_S))
+
+
+def _is_counted(quota: JSON) -> bool:
+    return set(quota.get("status", {}).get("hard", ())) >= set(quota.get("spec", {}).get("hard", ()))
+
+
+def wait_for_policies(ctx: StageContext) -> None:
+    """Wait until the API server has loaded the validating policies, which no status reports.
+
+    It loads all of them at once. So the lab adds one of its own, and waits for its warning about a PodTemplate.
+    """
+    items = []
+    for kind, spec in _PROBE_POLICY.items():
+        items.append({"apiVersion": f"{POLICY_GROUP}/v1", "kind": kind, "metadata": {"name": PROBE}, "spec": spec})
+    manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
+    pod = {"spec": {"containers": [{"name": "probe", "image": "none"}]}}
+    template = {"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": PROBE}, "template": pod}
+
+    def probe() -> tuple[bool, str]:
+        response = ctx.kubectl.post(f"/api/v1/namespaces/{NAMESPACE}/podtemplates?dryRun=All", template)
+        # A policy of the experiment may refuse the template, which also shows that it applies.
+        return response.require_verdict().is_rejection or PROBE in response.stderr, "no policy has answered"
+
+    ctx.kubectl.apply(manifest)
+    poll(ctx, "the admission policies to apply", probe, Deadline.after(WAIT_S))
+    ctx.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=manifest, repeatable=True)
+
+
+def has_kind(objects: Sequence[JSON], kind: str) -> bool:
+    """Return whether some objects have one of a kind."""
+    return any(obj.get("kind") == kind for obj in objects)

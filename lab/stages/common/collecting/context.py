@@ -1,0 +1,567 @@
+"""The context in which a stage collects raw output."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any, TypeVar
+
+import yaml
+
+from lab.core.formatting import group_pairs
+from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
+from lab.experiment.model import Experiment
+from lab.experiment.schema import ENFORCE, NAMESPACE
+from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
+from lab.experiment.substitution.table import NODE
+from lab.kubernetes.client.kubectl import Kubectl, require_response
+from lab.kubernetes.client.responses import list_warnings
+from lab.kubernetes.client.status import read_status
+from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
+from lab.kubernetes.kubelet import pressure
+from lab.nodes import journal
+from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
+from lab.observe.engine import Engine
+from lab.preparation.submission import admission, quota_trial
+from lab.stages import by_name
+from lab.stages.common.admissions import helper_pods, policies, quota_records
+from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting.startup import StartWatch
+from lab.stages.common.other_work.load_log import LoadLog
+from lab.stages.common.other_work.quiet import WaitBudget
+
+T = TypeVar("T")
+NO_DEADLINE = Deadline(math.inf)
+"""For a probe that ends the wait by itself."""
+POD_START_S = 400.0
+POD_STOP_S = 240.0
+USUAL_S = 10.0
+"""The time within which pods usually start or stop."""
+POLICY_S = 3.0
+"""``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
+REJECTED = "rejected: "
+"""It marks a rejection among the stored reasons why pods do not run, so it is a part of the stored format."""
+REJECTION_WORDS = ("(Forbidden)", " is invalid")
+"""How kubectl reports that the API server has rejected an object."""
+REJECTED_OBJECTS = "rejected-objects.txt"
+"""The raw file with a line for each optional object that could not be created. Usually absent."""
+
+MEASURE_SCRIPT = """\
+out=$1 limit=$2
+shift 2
+mkdir -p "${out%/*}"
+rm -f "$out" "$out.stderr"
+systemd-run --quiet --wait --collect --slice=lab.slice --property=RuntimeMaxSec="$limit" \\
+    sh -c 'out=$0; exec python3 "$@" >"$out" 2>"$out.stderr"' "$out" "$@"
+status=$?
+cat "$out"
+cat "$out.stderr" >&2
+exit $status
+"""
+"""Run a script in its own slice. The output is buffered, so that network traffic does not disturb the measurement."""
+STOP_MEASURING = ("systemctl", "kill", "--signal=INT", "lab.slice")
+
+KILL_PODS = """\
+cd /sys/fs/cgroup/kubepods.slice || exit
+for uid; do
+    for file in ./*-pod"$uid".slice/cgroup.kill ./*/*-pod"$uid".slice/cgroup.kill; do
+        [ ! -e "$file" ] || echo 1 >"$file"
+    done
+done
+"""
+"""The lab's containers ignore SIGTERM, and the kubelet waits at least two seconds before it sends SIGKILL."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunningPod:
+    """A running pod. ``container_id`` is that of its first container."""
+
+    name: str
+    uid: str
+    container_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StageContext:
+    """One attempt of a stage on a cluster.
+
+    ``save(name, text)`` stores raw output immediately. ``params`` are part of the stamp; ``seed`` is not.
+    ``progress(text)`` logs a line; ``status(text, done)`` reports the current activity and the completed fraction.
+    """
+
+    cluster: Cluster
+    experiment: Experiment
+    save: Callable[[str, str], None]
+    params: Mapping[str, Any]
+    seed: int
+    progress: Callable[[str], None]
+    status: Callable[[str, float], None] = lambda text, done: None
+    logs_causes: bool = True
+    """Whether the cause of a failure is logged at once. Otherwise the report of the run gives it."""
+    take_turn: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Hold this during CPU-bound preparation: nodes that share cores then prepare while the others wait."""
+    load: LoadLog = field(default_factory=LoadLog)
+    wait_budget: WaitBudget = field(default_factory=WaitBudget)
+    problems: list[str] = field(default_factory=list)
+    """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
+    unstartable: set[str] = field(default_factory=set)
+    """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
+    applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
+    admissions: dict[str, str] = field(default_factory=dict)
+    """The record of each pod's last admission. The stages of a node share it, because they can share the pod."""
+    policy_substitutions: policies.Substitutions = field(default_factory=dict)
+    """By pod, once the objects of the stage are applied."""
+    dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
+    admitted: frozenset[str] = frozenset()
+    """The cases that have passed :meth:`admit_pods`. They are created without another dry run."""
+
+    @property
+    def host(self) -> Host:
+        """The node."""
+        return self.cluster.node.host
+
+    @property
+    def kubectl(self) -> Kubectl:
+        """kubectl for the cluster."""
+        return self.cluster.kubectl
+
+    def script(self, name: str, *args: str, timeout_s: float = 90.0, repeatable: bool = False) -> Completed:
+        """Run a node script."""
+        argv = ("python3", f"{PROJECT_FOLDER}/node-scripts/{name}", *args)
+        return self.host.run(Command(argv=argv, timeout_s=timeout_s, repeatable=repeatable))
+
+    def measure(self, name: str, save_as: str, *args: str, timeout_s: float) -> tuple[str, str]:
+        """Run a node script in isolation and save its output. Return the output and an error message, if any."""
+        output = f"{PROJECT_FOLDER}/out/{save_as}"
+        script = f"{PROJECT_FOLDER}/node-scripts/{name}"
+        argv = ("sh", "-c", MEASURE_SCRIPT, "sh", output, str(int(timeout_s)), script, *args)
+        result = self.host.run(Command(argv=argv, timeout_s=timeout_s + 60, check=False))
+        self.save(save_as, result.stdout)
+        if result.exit_status == 0:
+            return result.stdout, ""
+        detail = result.stderr.strip()[-400:] or f"its output is in {save_as}"
+        return result.stdout, f"{name} exited with status {result.exit_status}: {detail}"
+
+    def stop_measuring(self) -> None:
+        """Interrupt the script that :meth:`measure` runs on a local node. Another thread may call this."""
+        self.host.run(Command(argv=STOP_MEASURING, check=False))
+
+    def explain_error(self, error: LabError) -> str:
+        """Return the message of an error. That of a timeout says whether the node was starved."""
+        return self._explain_delay(str(error)) if isinstance(error, WaitTimeout) else str(error)
+
+    def _explain_delay(self, text: str) -> str:
+        starvation = self.load.find_recent_starvation()
+        return f"{starvation.explain()} ({text})" if starvation else text
+
+    def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
+        """Return the pods of a namespace by name."""
+        items = self.kubectl.get("pods", "-n", namespace)["items"]
+        return {pod["metadata"]["name"]: pod for pod in items}
+
+    def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
+        """Create and delete pods until exactly these are running in the lab's namespace, or raise NodeError."""
+        self.delete_other_pods(cases)
+        running, failures = self.start_pods(cases, **changes)
+        if failures:
+            raise NodeError(describe_failures(failures))
+        return running
+
+    def add_pod(self, case: str, **changes: Any) -> RunningPod:
+        """Start an additional pod, or raise NodeError."""
+        running, failures = self.start_pods([case], **changes)
+        if failures:
+            raise NodeError(describe_failures(failures))
+        return running[case]
+
+    def delete_other_pods(self, cases: Sequence[str]) -> None:
+        """Delete the pods of the lab's namespace, except those of these cases that are running."""
+        others = []
+        for name, pod in self.list_pods().items():
+            if name not in cases or not read_status(pod).is_running:
+                others.append(name)
+        self.delete_pods(others)
+
+    def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
+        """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
+        with self.try_quotas([name for name in cases if name not in self.admitted]):
+            return self.submit_pods(cases, **changes)
+
+    def admit_pods(self, cases: Sequence[str]) -> dict[str, str]:
+        """Do what :meth:`create_pods` does, except for creating the pods that would run."""
+        with self.try_quotas(cases):
+            ordered = quota_trial.sort_by_turn(cases, self.experiment)
+            reasons = {name: self._explain_refusal(name, {}) for name in ordered}
+        return {name: reason for name, reason in reasons.items() if reason}
+
+    @contextmanager
+    def try_quotas(self, cases: Sequence[str]) -> Iterator[None]:
+        """After a block that submits these pods for the first time, record their quotas and try their rollouts."""
+        quota_namespaces = quota_trial.find_empty_namespaces(
+            self.kubectl, [self.experiment.cases[name] for name in cases]
+        )
+        yield
+        for quota_namespace in quota_namespaces:
+            file = self._name_next_file(quota_records.QUOTAS_PREFIX)
+            self.save(file, quota_trial.try_namespace(self.kubectl, self.experiment, quota_namespace))
+
+    def submit_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
+        """Do what :meth:`create_pods` does, inside :meth:`try_quotas`."""
+        existing = self.find_pods(cases)
+        stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
+        self.delete_pods(stale)
+        missing = [name for name in cases if name in stale or name not in existing]
+        for name in cases:
+            if name not in missing and name in self.admissions and self.experiment.merges_namespaces:
+                self._save_admission(name, self.admissions[name])
+        failures = {}
+        for name in quota_trial.sort_by_turn(missing, self.experiment):
+            if name not in self.admitted and (reason := self._explain_refusal(name, changes)):
+                failures[name] = reason
+                continue
+            try:
+                self._apply_pod(self.experiment.render(name, **changes))
+            except CommandError as error:
+                failures[name] = str(error)
+                if any(words in str(error) for words in REJECTION_WORDS):
+                    self.unstartable.add(name)
+        return failures
+
+    def _explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
+        """Submit a pod for admission. Return why it must not be created, or an empty string."""
+        try:
+            rejection = self._admit(name, changes)
+        except (admission.SubstitutionError, CommandError) as error:
+            return str(error)
+        if not rejection:
+            return ""
+        self.unstartable.add(name)
+        return REJECTED + admission.format_rejection(rejection.stderr)
+
+    def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
+        """Return whether an earlier stage has left this pod with another load."""
+        if self.experiment.cases[name].namespace != NAMESPACE:
+            return False
+        wanted = self.experiment.render_spec(name, **changes)
+        return _get_command(pod["spec"]) != _get_command(wanted)
+
+    def _name_next_file(self, prefix: str) -> str:
+        return f"{prefix}{next(self.dry_runs):03}.json"
+
+    def _apply_pod(self, manifest: str) -> None:
+        try:
+            self.kubectl.apply(manifest)
+        except CommandError as error:
+            # A pod may repeat an environment variable or a port, but server-side apply rejects that.
+            if "duplicate entries for key" not in str(error):
+                raise
+            self.kubectl.create(_get_last_object(manifest))
+
+    def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
+        """Create the pods that do not exist. Return those that run, and the reasons why the others do not.
+
+        Pods that memory pressure displaces are created once more when it has ended. A second time raises NodeError.
+        """
+        failures, pods, stuck = self._create_and_wait(cases, changes)
+        if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
+            self.progress(f"memory pressure on the node kept {', '.join(displaced)} from running; trying again")
+            self.unstartable.clear()
+            self._delete_displaced(displaced)
+            self.wait_healthy()
+            failures, pods, stuck = self._create_and_wait(cases, changes)
+            displacement.check(self.cluster, self.experiment, pods.values())
+        running = {name: _read_running(name, pod) for name, pod in pods.items() if name not in stuck}
+        engine = Engine.from_raw(self.cluster.texts)
+        for name, reason in stuck.items():
+            spec = pods.get(name, {}).get("spec", {})
+            causes = engine.explain(spec, [reason])
+            failures[name] = "; ".join([reason, *causes])
+        return running, failures
+
+    def _create_and_wait(
+        self, cases: Sequence[str], changes: Mapping[str, Any]
+    ) -> tuple[dict[str, str], dict[str, JSON], dict[str, str]]:
+        """Return why pods were not created, the existing pods, and why some of them do not run."""
+        failures = self.create_pods(cases, **changes)
+        pods, stuck = self._wait_started([name for name in cases if name not in failures])
+        return failures, pods, stuck
+
+    def _delete_displaced(self, cases: Sequence[str]) -> None:
+        for name in cases:
+            namespace = self.experiment.cases[name].namespace
+            self.kubectl.request_deletion(namespace, [name])
+            self.wait_deleted([name], namespace)
+
+    def delete_cases(self, cases: Sequence[str]) -> None:
+        """Delete the pods of these cases, in any namespace, and wait until they are gone."""
+        by_namespace = group_pairs((self.experiment.cases[name].namespace, name) for name in cases)
+        for namespace, names in by_namespace.items():
+            self.kill_pods(names, namespace)
+        for namespace, names in by_namespace.items():
+            self.wait_deleted(names, namespace)
+
+    def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
+        """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
+        if rejection := self._admit(name, changes):
+            return rejection
+        manifest = _get_last_object(self.experiment.render(name, **changes))
+        return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
+
+    def _admit(self, name: str, changes: Mapping[str, Any]) -> Completed | None:
+        """Return the API server's rejection of the original pod, if any."""
+        pod = self.experiment.substitute(name, **changes)
+        if pod is None:
+            return None
+        if self.experiment.uses_services and not self.cluster.has_services:
+            pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
+        if self.params.get(VOLUME_STATS.id):
+            pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
+        case = self.experiment.cases[name]
+        pod = replace(pod, changes=pod.changes | self.policy_substitutions.get(name, {}))
+        rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
+        response = admission.check(self.kubectl, pod, case, partial(self._save_admission, name), rejection)
+        for warning in list_warnings(response.stderr):
+            self.progress(f"{name}: API server warning: {warning}")
+        return response if response.exit_status else None
+
+    def _save_admission(self, name: str, record: str) -> None:
+        """The warnings beside a verdict derive from this record."""
+        self.admissions[name] = record
+        self.save(self._name_next_file(admission.ADMISSION_PREFIX), record)
+
+    def record_static_pod(self, name: str) -> None:
+        """Save what the lab changes in a static pod, if it comes from a manifest."""
+        if pod := self.experiment.substitute(name):
+            file = self._name_next_file(admission.STATIC_PREFIX)
+            self.save(file, admission.format_static_pod(pod))
+
+    def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
+        """Return the existing pods of these cases, from any namespace."""
+        items = self.kubectl.get("pods", "-A")["items"]
+        pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
+        found = {}
+        for name in cases:
+            namespace = self.experiment.cases[name].namespace
+            if (namespace, name) in pods:
+                found[name] = pods[namespace, name]
+        return found
+
+    def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
+        """Return the existing pods, and the reasons why some do not run."""
+        deadline = Deadline.after(POD_START_S)
+        watch = StartWatch(self.kubectl)
+        reported: set[str] = set()
+
+        def probe() -> tuple[tuple[dict[str, JSON], dict[str, str]] | None, str]:
+            pods = self.find_pods(cases)
+            absent = {name: "was deleted or preempted" for name in cases if name not in pods}
+            obstacles = watch.find_stuck(pods)
+            stuck = {name: obstacle.text for name, obstacle in obstacles.items()} | absent
+            for name in stuck.keys() - reported:
+                reported.add(name)
+                self.progress(f"{name}: {stuck[name]}" if self.logs_causes else f"pod {name} does not start")
+            late = {}
+            for name, pod in pods.items():
+                if name in stuck:
+                    continue
+                status = read_status(pod)
+                if not status.is_running:
+                    late[name] = f"{status.summarize()} after {POD_START_S:g} s"
+            if late and deadline.remaining_s():
+                return None, ""
+            late |= {name: obstacle.text for name, obstacle in obstacles.items() if obstacle.is_timeout}
+            self.unstartable.update(name for name, obstacle in obstacles.items() if obstacle.is_due_to_pod)
+            explained = {name: self._explain_delay(text) for name, text in late.items()}
+            return (pods, stuck | explained), ""
+
+        return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
+
+    def apply_objects(self, stage: str, **changes: Any) -> None:
+        """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
+        moves = policies.find_moves(by_name[stage], self.experiment)
+        wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage)]
+        if self.applied.keys() != set(wanted):
+            # These pods were admitted under other objects.
+            self.delete_pods(list(self.list_pods()))
+        stale = [key for key in self.applied if key not in wanted]
+        for key in stale:
+            for manifest in self.applied[key]:
+                self._delete_objects(manifest)
+            del self.applied[key]
+        rejections = []
+        for name, move in wanted:
+            manifests = self.applied.setdefault((name, move), set())
+            manifest = policies.apply_moves(name, self.experiment.render(name, **changes), moves)
+            if not manifest:
+                continue
+            case = self.experiment.cases[name]
+            if not case.is_optional:
+                self.kubectl.apply(helper_pods.exempt(manifest))
+            elif rejection := self._create_optional(manifest):
+                rejections.append(f"{case.origin} was not created: {rejection}")
+            manifests.add(manifest)
+        if rejections:
+            self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
+        self.policy_substitutions.update(policies.list_substitutions(by_name[stage], self.experiment))
+        self.wait_for_policies([name for name, _ in (*stale, *wanted)])
+
+    def _delete_objects(self, manifest: str) -> None:
+        # Deleting a namespace would also delete what the next stage needs.
+        objects = []
+        for obj in filter(None, yaml.safe_load_all(manifest)):
+            if obj["kind"] != "Namespace":
+                objects.append(obj)
+            elif obj["metadata"]["name"] in self.experiment.secured_namespaces:
+                self.kubectl.call("label", "namespace", obj["metadata"]["name"], f"{ENFORCE}-")
+        if objects:
+            self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+
+    def _create_optional(self, manifest: str) -> str:
+        """Create an object. Return the reason if the API server rejects it."""
+        response = require_response(self.kubectl.create(manifest, check=False))
+        return admission.format_rejection(response.stderr) if response.exit_status else ""
+
+    def wait_for_policies(self, names: Sequence[str]) -> None:
+        """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
+        for name in names:
+            if any(_configures_admission(obj) for obj in self.experiment.cases[name].objects):
+                time.sleep(POLICY_S)
+                return
+
+    def delete_pods(self, names: Sequence[str]) -> None:
+        """Delete pods of the lab's namespace and wait until they are gone."""
+        if names:
+            self.kill_pods(names)
+            self.wait_deleted(names)
+
+    def kill_pods(self, names: Sequence[str], namespace: str = NAMESPACE) -> None:
+        """Start the deletion of pods that are no longer measured, without waiting for it."""
+        pods = [pod for name, pod in self.list_pods(namespace).items() if name in names]
+        uids = [pod["metadata"]["uid"].replace("-", "_") for pod in pods]
+        self.kubectl.request_deletion(namespace, names)
+        argv = ("sh", "-c", KILL_PODS, "sh", *uids)
+        self.host.run(Command(argv=argv, check=False, repeatable=True))
+
+    def wait_deleted(self, names: Sequence[str], namespace: str = NAMESPACE, grace_s: float = 0) -> None:
+        """Wait until these pods are gone."""
+
+        def probe() -> tuple[bool, str]:
+            remaining = self.list_pods(namespace).keys() & set(names)
+            return not remaining, f"remaining: {', '.join(sorted(remaining))}"
+
+        deadline = Deadline.after(POD_STOP_S + grace_s)
+        poll(self, "pods to be deleted", probe, deadline, interval_s=0.2, trust_s=USUAL_S)
+
+    def wait_healthy(self, *, allow_other_taints: bool = False) -> None:
+        """Wait until the node is Ready and has neither memory pressure nor taints. Drop the page cache if needed.
+
+        ``allow_other_taints`` is for stages in which a taint of the experiment's kubelet settings is a result.
+        """
+
+        def may_drop() -> bool:
+            return not self.experiment.writes_to_disk or not self.list_pods()
+
+        relief = pressure.Relief(self.cluster.node, self.cluster.credentials_folder, may_drop)
+
+        def probe() -> tuple[bool, str]:
+            node = self.kubectl.get("nodes", "-A")["items"][0]
+            status = read_status(node)
+            relief.observe(status)
+            problems = status.list_node_problems()
+            for taint in node["spec"].get("taints", []):
+                if taint["key"] == pressure.TAINT or not allow_other_taints:
+                    problems.append(f"the node has the taint {taint['key']}")
+            return not problems, ", ".join(problems)
+
+        poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
+
+    def ensure_critical(self, *, wait: bool = True) -> None:
+        """Wait for a healthy node and start the critical pod that substitutes for CoreDNS.
+
+        Without ``wait``, other pods can start alongside it; call this again before measuring.
+        """
+        self.wait_healthy()
+        status = read_status(self.list_pods("kube-system").get("critical"))
+        if not status.is_running and status.phase not in ("absent", "Pending"):
+            self.delete_critical()
+        if not wait:
+            self.create_pods(["critical"])
+        elif not status.is_running:
+            self.add_pod("critical")
+
+    def delete_critical(self) -> None:
+        """Delete the critical pod, if it exists."""
+        if "critical" in self.list_pods("kube-system"):
+            self.kubectl.request_deletion("kube-system", ["critical"])
+            self.wait_deleted(["critical"], "kube-system")
+
+    def get_journal_cursor(self) -> journal.JournalPosition:
+        """Return the position of the newest entry in the node's journal."""
+        return journal.find_end(self.host)
+
+    def read_journal(self, cursor: journal.JournalPosition, *, unit: str | None) -> str:
+        """Return the journal of a unit, or of the kernel if ``unit`` is None, after a cursor."""
+        return journal.read_after(self.host, cursor, unit)
+
+    def get_node_json(self) -> str:
+        """Return the raw JSON of the Node object."""
+        return self.kubectl.get_text("node", NODE)
+
+
+def poll(
+    ctx: StageContext,
+    description: str,
+    probe: Callable[[], tuple[T | None, str]],
+    deadline: Deadline = NO_DEADLINE,
+    *,
+    interval_s: float = 0.5,
+    trust_s: float = 0.0,
+) -> T:
+    """Wait as :func:`lab.nodes.host.wait_until` does, but raise NodeFault as soon as a component exits.
+
+    Checking the components takes CPU time from the pods, so it can be postponed by ``trust_s``.
+    """
+    trusted = Deadline.after(trust_s)
+
+    def checked_probe() -> tuple[T | None, str]:
+        if not trusted.remaining_s():
+            ctx.cluster.check_processes()
+        return probe()
+
+    return wait_until(description, checked_probe, deadline, interval_s=interval_s)
+
+
+def describe_failures(failures: Mapping[str, str]) -> str:
+    """Join the reasons why pods are not running."""
+    texts = []
+    for reason, names in group_pairs((reason, name) for name, reason in failures.items()).items():
+        noun = "pod" if len(names) == 1 else "pods"
+        texts.append(f"{noun} {', '.join(names)}: {reason}")
+    return "; ".join(texts)
+
+
+def _read_running(name: str, pod: JSON) -> RunningPod:
+    first_container = pod["spec"]["containers"][0]["name"]
+    status = read_status(pod).containers[first_container]
+    return RunningPod(name=name, uid=pod["metadata"]["uid"], container_id=status.id)
+
+
+def _configures_admission(obj: Mapping[str, Any]) -> bool:
+    """Return whether an object is of an API group such as ``admissionregistration.k8s.io``."""
+    api_version = str(obj.get("apiVersion"))
+    return "admission" in api_version.lower()
+
+
+def _get_last_object(manifest: str) -> str:
+    """Return the pod. The admission check has applied the objects that precede it."""
+    return manifest.rpartition("\n---\n")[2]
+
+
+def _get_command(spec: JSON) -> object:
+    return spec["containers"][0].get("command")

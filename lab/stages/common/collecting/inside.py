@@ -1,0 +1,99 @@
+"""Collect what containers see. The node script runs, and is part of the stamp, only if a pod needs it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+
+from lab.core.model import JSON, UsageError
+from lab.experiment.loads import find_write_error
+from lab.experiment.model import Experiment
+from lab.nodes.host import Deadline
+from lab.observe import inside
+from lab.observe.pods import ListedPod, parse_pod_list
+from lab.stages.common.collecting.context import StageContext, poll
+
+SCRIPT = "pod_inside.py"
+
+
+def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ...]:
+    """Return the additional node scripts that these pods need."""
+    for name in pods:
+        if inside.has_values(experiment.render_spec(name)):
+            return (SCRIPT,)
+    return ()
+
+
+def validate_writes(experiment: Experiment) -> None:
+    """Raise UsageError for a load that cannot create its file."""
+    for name in experiment.pods:
+        case = experiment.cases[name]
+        for container in case.containers:
+            load = case.get_load(container)
+            if not load.write_mib:
+                continue
+            path = load.write_path
+            spec = experiment.render_spec(name)
+            if error := find_write_error(path, container, case.spec or spec, spec):
+                raise UsageError(f"cases.{name}: write_mib: container {container} cannot write to {path}: {error}")
+
+
+def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
+    """Save the values of the pods in a raw pod list."""
+    pods = [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]
+    if pods:
+        ctx.save(prefix + inside.INSIDE_FILE, _read(ctx, pods))
+
+
+def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
+    """Wait until every container that writes has finished doing so, or is reported as not running."""
+
+    def probe() -> tuple[bool, str]:
+        listed = parse_pod_list(ctx.kubectl.get_text("pods", "-A"))
+        pods = [pod for pod in listed if inside.list_writers(pod.spec)]
+        records = inside.parse_inside(_read(ctx, pods))
+        pending = []
+        for pod in pods:
+            running = {container.name for container in pod.containers if container.status.is_running}
+            for name, result in inside.observe_inside(pod, records).writes.items():
+                if name in running and result.value != "done":
+                    pending.append(f"{pod.name}/{name}")
+        pending += [pod.name for pod in pods if _has_stale_phase(pod)]
+        return not pending, f"still writing: {', '.join(pending)}"
+
+    if _has_writes(ctx.experiment):
+        poll(ctx, "the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
+
+
+def _has_writes(experiment: Experiment) -> bool:
+    for case in experiment.cases.values():
+        if any(case.get_load(name).write_mib for name in case.containers):
+            return True
+    return False
+
+
+def _has_stale_phase(pod: ListedPod) -> bool:
+    """After the last container has exited, the phase remains Running until the sandbox has stopped."""
+    statuses = [container.status for container in pod.containers]
+    has_ended = all(status.last_termination.reason and not status.is_running for status in statuses)
+    return has_ended and pod.status.phase == "Running" and pod.spec.get("restartPolicy") == "Never"
+
+
+def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
+    request = [_build_request(pod) for pod in pods]
+    return ctx.script(SCRIPT, json.dumps(request), repeatable=True).stdout
+
+
+def _build_request(pod: ListedPod) -> JSON:
+    """Return what the node script is to read in a pod."""
+    containers = []
+    for container in pod.containers:
+        if container.status.is_running and container.status.id:
+            variables = inside.list_variables(pod.spec)[container.name]
+            containers.append({"name": container.name, "id": container.status.id, "variables": variables})
+    return {
+        "name": pod.name,
+        "uid": pod.uid,
+        "volumes": inside.list_memory_volumes(pod.spec),
+        "containers": containers,
+    }

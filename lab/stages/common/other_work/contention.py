@@ -1,0 +1,156 @@
+"""The conditions of a measurement next to a busy neighbour: the order of the pods, and the load of this machine."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.nodes.contract import Node
+from lab.observe.cpu_times import subtract_cpu_times
+from lab.stages.common.values.tables import format_range
+
+MAX_OTHER_WORK = 0.1
+"""The cores that anything except the node and its control plane may use while durations are measured."""
+FREE_CORE_SHARE = 0.5
+"""The fraction of the free cores that other work may use in addition."""
+MAX_VCPU_WAIT = 0.1
+"""The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
+NEIGHBOURS = 2
+"""The minimum number of busy processes in a neighbour without a load; it runs one per CPU."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MachineLoad:
+    """The load on this machine during a window, in cores.
+
+    ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
+    steal time. A control plane process that exited during the window maps to None. ``free_cores`` are those that the
+    node does not need; results that do not record them get no allowance for them.
+    """
+
+    seconds: float
+    control_plane_cores: Mapping[str, float | None]
+    other_cores: float | None
+    stolen_cores: float | None
+    free_cores: int = 0
+    vcpu_wait: float | None = None
+
+
+def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: float) -> MachineLoad | None:
+    """Return the load between the closest snapshots that enclose ``start`` and ``end``, if any do."""
+    before = [entry for entry in snapshots if entry["wall"] <= start]
+    after = [entry for entry in snapshots if entry["wall"] >= end]
+    if not before or not after:
+        return None
+    first = before[-1]
+    last = after[0]
+    if last["wall"] <= first["wall"]:
+        return None
+    seconds = last["wall"] - first["wall"]
+    plane = _compute_plane_cores(first["control_plane_s"], last["control_plane_s"], seconds)
+    if "stat" not in first and first["node_s"] is None:
+        return MachineLoad(
+            seconds=round(seconds, 2),
+            control_plane_cores=plane,
+            other_cores=None,
+            stolen_cores=None,
+        )
+    times = subtract_cpu_times(first["stat"], last["stat"])
+    working = times.working_s / seconds
+    node_cores = None
+    vcpu_wait = None
+    if "vcpus" in first:
+        vcpu_wait = _compute_vcpu_wait(first, last, seconds)
+    else:
+        node_cores = _compute_rate(first["node_s"], last["node_s"], seconds)
+    other_cores = None
+    if node_cores is not None:
+        plane_cores = sum(cores for cores in plane.values() if cores is not None)
+        other_cores = round(working - node_cores - plane_cores, 4)
+    return MachineLoad(
+        seconds=round(seconds, 2),
+        control_plane_cores=plane,
+        other_cores=other_cores,
+        stolen_cores=round(times.stolen_s / seconds, 4),
+        free_cores=first.get("free_cores", 0),
+        vcpu_wait=vcpu_wait,
+    )
+
+
+def _compute_rate(then: float | None, now: float | None, seconds: float) -> float | None:
+    if then is None or now is None:
+        return None
+    return round((now - then) / seconds, 4)
+
+
+def _compute_plane_cores(
+    then: Mapping[str, float], now: Mapping[str, float], seconds: float
+) -> dict[str, float | None]:
+    names = sorted({*then, *now})
+    return {name: _compute_rate(then.get(name), now.get(name), seconds) for name in names}
+
+
+def _compute_vcpu_wait(first: Mapping[str, Any], last: Mapping[str, Any], seconds: float) -> float | None:
+    waits_s: list[float] = []
+    for name, then in first["vcpus"].items():
+        now = last["vcpus"][name]
+        waits_s.append((now["wait_ns"] - then["wait_ns"]) / 1e9)
+    return round(max(waits_s) / seconds, 4) if waits_s else None
+
+
+def compute_allowance(max_other_cores: float, free_cores: int) -> float:
+    """Return the cores that other work may use on a machine with so many free ones."""
+    return max_other_cores + FREE_CORE_SHARE * free_cores
+
+
+def is_too_busy(load: MachineLoad, max_other_cores: float) -> bool:
+    """Return whether other work on this machine used more than its allowance."""
+    return (load.other_cores or 0) > compute_allowance(max_other_cores, load.free_cores)
+
+
+def find_load_problems(load: MachineLoad | None, max_other_cores: float = MAX_OTHER_WORK) -> list[str]:
+    """Return the reasons why the load of this machine invalidates a measurement."""
+    if load is None:
+        return ["the load of this machine was not recorded for the whole window"]
+    reasons = []
+    if is_too_busy(load, max_other_cores):
+        reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
+    if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
+        reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")
+    exited = [name for name, used in load.control_plane_cores.items() if used is None]
+    if exited:
+        reasons.append(f"control plane not read: {', '.join(exited)}")
+    return reasons
+
+
+def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
+    """Return the load of the machine that runs a local node, if it is known for every window."""
+    others = [max(0.0, load.other_cores) for load in loads if load.other_cores is not None]
+    if not others or len(others) < len(loads):
+        return {}
+    samples: dict[str, Sequence[float | None]] = {
+        "control plane": [_sum_plane_cores(load) for load in loads],
+        "other processes": others,
+        "CPU steal time": [load.stolen_cores for load in loads],
+    }
+    return {f"host: {name} (cores)": format_range(cores, "{:.2f}") for name, cores in samples.items()}
+
+
+def _sum_plane_cores(load: MachineLoad) -> float:
+    return sum(cores for cores in load.control_plane_cores.values() if cores is not None)
+
+
+def count_neighbour_processes(node: Node) -> int:
+    """Return the number of busy processes that the neighbour runs on a node."""
+    return max(NEIGHBOURS, int(node.facts["vcpus"]))
+
+
+def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
+    """Return the order of the pods in a pair, which is counted from 0."""
+    turn = list(names)
+    if mode == "alternate":
+        return turn if pair % 2 == 0 else turn[::-1]
+    random.Random(f"{seed}/{pair}").shuffle(turn)
+    return turn

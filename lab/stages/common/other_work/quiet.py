@@ -1,0 +1,86 @@
+"""Wait until other work leaves this machine's CPUs to a measurement."""
+
+from __future__ import annotations
+
+import multiprocessing
+import time
+from collections.abc import Callable, Sequence
+
+from lab.core.model import JSON
+from lab.nodes.local import load
+from lab.observe.cpu_times import subtract_cpu_times
+from lab.stages.common.other_work.contention import compute_allowance, compute_load
+from lab.stages.common.other_work.load_log import LoadLog
+
+BUDGET_S = 600.0
+"""The time that a run may lose to other work: in waiting, and in the windows that it has to measure again."""
+QUIET_S = 5.0
+"""The machine is quiet once its load has been low enough, on average, for this long."""
+POLL_S = 1.0
+
+
+class WaitBudget:
+    """The time that a run may still lose. If it ``is_shared``, forked processes that wait together pay once."""
+
+    def __init__(self, seconds: float = BUDGET_S, *, is_shared: bool = False) -> None:
+        self.total_s = seconds
+        # The remaining seconds, and the time until which they have been charged.
+        state = [seconds, 0.0]
+        self._state = multiprocessing.get_context("fork").RawArray("d", state) if is_shared else state
+
+    @property
+    def remaining_s(self) -> float:
+        """The seconds that are left."""
+        return max(0.0, float(self._state[0]))
+
+    def charge(self, since_s: float) -> None:
+        """Charge the time from a reading of the monotonic clock until now."""
+        now_s = time.monotonic()
+        self._state[0] -= max(0.0, now_s - max(since_s, self._state[1]))
+        self._state[1] = now_s
+
+
+def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | None:
+    """Return the cores that other work has used lately, if they are too many. The lab's own commands do not count."""
+    if not snapshots or "lab_s" not in snapshots[-1]:
+        return None
+    last = snapshots[-1]
+    earlier = [snapshot for snapshot in snapshots if snapshot["wall"] <= last["wall"] - QUIET_S]
+    first = earlier[-1] if earlier else snapshots[0]
+    recent = compute_load([first, last], first["wall"], last["wall"])
+    if recent is None or recent.other_cores is None or recent.seconds < POLL_S:
+        return None
+    cores = recent.other_cores - (last["lab_s"] - first["lab_s"]) / recent.seconds
+    if "spare_stat" in last:
+        # Between windows, the node's own CPUs are idle and attract work, which moves on once they are busy.
+        cores -= subtract_cpu_times(first["spare_stat"], last["spare_stat"]).idle_s / recent.seconds
+    return cores if cores > compute_allowance(max_other_cores, recent.free_cores) else None
+
+
+def wait_until_quiet(
+    log: LoadLog,
+    budget: WaitBudget,
+    max_other_cores: float,
+    *,
+    show_status: Callable[[str], None],
+) -> None:
+    """Return when this machine is quiet, or the budget is used up. A remote node never waits."""
+    is_announced = False
+    while budget.remaining_s and (cores := find_excess(log.snapshots, max_other_cores)):
+        since_s = time.monotonic()
+        if is_announced:
+            time.sleep(POLL_S)
+        else:
+            busiest = load.describe_busiest(load.find_busiest(POLL_S))
+            allowed = compute_allowance(max_other_cores, log.snapshots[-1]["free_cores"])
+            show_status(
+                f"waiting up to {format_budget(budget.remaining_s)} for a quiet machine: other work uses "
+                f"{cores:.1f} cores, where {allowed:g} are allowed, and {busiest}"
+            )
+            is_announced = True
+        budget.charge(since_s)
+
+
+def format_budget(seconds: float) -> str:
+    """Format a time to wait, as in ``10 min`` or ``40 s``."""
+    return f"{seconds / 60:.0f} min" if seconds >= 120 else f"{seconds:.0f} s"

@@ -1,0 +1,1 @@
+"""Declare the values of a stage, and lay them out in tables."""

@@ -1,0 +1,278 @@
+"""The values of pods, containers and cgroups, which the class, kernel and steps stages share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from lab.core.formatting import MIB
+from lab.observe.inside import Sourced
+from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
+from lab.observe.raw_lines import RawLine
+from lab.rules.cgroups import OOM, UNITS, Files, Unit, parse_cpus
+from lab.stages.common.values.declarations import (
+    NOT_COMPARED,
+    SAMPLED,
+    SETTING,
+    Alias,
+    Collection,
+    Field,
+    FieldPerKey,
+    Include,
+    Nested,
+    Record,
+    Rule,
+    Scalar,
+    locate_by_title,
+    locate_pod,
+)
+
+MEMORY_USAGE = Rule(is_sampled=True, noise=8 * MIB)
+OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
+"""It follows ``oom_score_adj``, plus a few points for the memory that the process uses."""
+COUNTER = Rule(is_sampled=True, is_cumulative=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Cgroup:
+    """A cgroup. ``find_report`` locates the values that a container reported itself, because its cgroup is gone."""
+
+    observed: ObservedCgroup
+    find_report: Callable[[], RawLine] = lambda: ""
+
+    def locate(self) -> RawLine:
+        """Return the source of its files."""
+        return self.observed.source or self.find_report()
+
+
+@dataclass(frozen=True, slots=True)
+class PodContainer:
+    """A container with its pod."""
+
+    pod: ObservedPod
+    observed: ObservedContainer
+
+    @property
+    def name(self) -> str:
+        """The name of the container."""
+        return self.observed.name
+
+    @property
+    def title(self) -> str:
+        """The start of its quantities, which omits the name of a pod's only container."""
+        return "container" if len(self.pod.containers) == 1 else f"container {self.name}"
+
+    @property
+    def cgroup(self) -> Cgroup:
+        """The cgroup of the container."""
+        return Cgroup(self.observed.cgroup, partial(self.pod.locate_termination_message, self.name))
+
+    def name_process_value(self, name: str) -> str:
+        """Return the quantity of a value of its processes, which has no title in a pod's only container."""
+        return name if len(self.pod.containers) == 1 else f"{self.title} {name}"
+
+    def locate_processes(self) -> RawLine:
+        """Return the source of the values of its processes."""
+        return self.observed.oom_source or self.pod.locate_termination_message(self.name)
+
+
+def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
+    """Return the content of a cgroup file, in CPUs or MiB where that applies, and its unit."""
+    if content is None or isinstance(content, int):
+        return content, ""
+    if UNITS[file] is Unit.QUOTA:
+        cpus = parse_cpus(content)
+        if cpus is None:
+            return content.removesuffix(" 100000"), ""
+        return cpus, "CPUs"
+    if not content.isdigit():
+        return content, ""
+    if UNITS[file] is Unit.BYTES:
+        return int(content) / MIB, "MiB"
+    return int(content), ""
+
+
+def name_file(file: str) -> str:
+    """Return the name of a cgroup file in claims."""
+    return file.replace(".", "_")
+
+
+def _declare_file(file: str) -> Field[Cgroup]:
+    convert = partial(convert_file, file)
+    return Field(
+        name_file(file),
+        lambda cgroup: cgroup.observed.files[file],
+        Cgroup.locate,
+        quantity=file,
+        rule=SETTING,
+        convert=convert,
+    )
+
+
+def _declare_additional_file(name: str) -> Field[Cgroup]:
+    return Field(name, lambda cgroup: cgroup.observed.more[name], rule=_choose_rule(name))
+
+
+def _choose_rule(file: str) -> Rule:
+    """Tell the settings of a cgroup from its counters, by the kernel's conventions for their names."""
+    words = set(file.split("_"))
+    if words & {"pressure", "procs", "threads", "numa"}:
+        return NOT_COMPARED
+    if words & {"stat", "current", "peak"} and "memory" in words:
+        return MEMORY_USAGE
+    if words & {"stat", "events"}:
+        return COUNTER
+    return SAMPLED if words & {"current", "peak"} else SETTING
+
+
+def _name_files(files: Files) -> dict[str, Any]:
+    return {name_file(file): content for file, content in files.items()}
+
+
+def _read_expected(pod: ObservedPod) -> dict[str, Any] | None:
+    if pod.expected is None:
+        return None
+    first = pod.expected.branches[0].files
+    return {
+        "class": pod.expected.qos,
+        "pod": _name_files(pod.expected.files),
+        "container": _name_files({file: first[file] for file in COMPARED}),
+        "oom_score_adj": first[OOM],
+    }
+
+
+def _select_first_cgroup(pod: ObservedPod) -> Cgroup:
+    return Cgroup(pod.first.cgroup if pod.first else ObservedCgroup())
+
+
+def _list_first_oom_score_adjs(pod: ObservedPod) -> list[int]:
+    return list(pod.first.oom_score_adjs) if pod.first else []
+
+
+def select_containers(pod: ObservedPod) -> dict[str, PodContainer]:
+    """Return the containers of a pod by name."""
+    return {container.name: PodContainer(pod, container) for container in pod.containers}
+
+
+CGROUP_FILES = Record[Cgroup](
+    [
+        *map(_declare_file, FILES),
+        FieldPerKey("file", lambda cgroup: cgroup.observed.more, _declare_additional_file),
+    ]
+)
+CGROUP = replace(CGROUP_FILES, locate=locate_by_title("{}"))
+
+CONTAINER = Record[PodContainer](
+    [
+        Field("kind", lambda item: item.observed.kind, rule=NOT_COMPARED),
+        Include(CGROUP_FILES, lambda item: item.cgroup),
+        # The number of processes varies between runs.
+        Field(
+            "oom_score_adj_all",
+            lambda item: list(item.observed.oom_score_adjs),
+            PodContainer.locate_processes,
+            applies=lambda item: bool(item.observed.oom_score_adjs),
+            rule=NOT_COMPARED,
+        ),
+        Field(
+            "",
+            lambda item: sorted(set(item.observed.oom_score_adjs)),
+            PodContainer.locate_processes,
+            quantity="different oom_score_adj values",
+            applies=lambda item: len(set(item.observed.oom_score_adjs)) > 1,
+        ),
+        Field(
+            "oom_score_adj",
+            lambda item: item.observed.oom_score_adj,
+            PodContainer.locate_processes,
+            quantity=lambda item: item.name_process_value("oom_score_adj"),
+            rule=SETTING,
+        ),
+        Field(
+            "oom_score",
+            lambda item: item.observed.oom_score,
+            PodContainer.locate_processes,
+            quantity=lambda item: item.name_process_value("oom_score"),
+            rule=OOM_SCORE,
+        ),
+        Field("expected", lambda item: _name_files(item.observed.expected), rule=NOT_COMPARED),
+        Field(
+            "env",
+            lambda item: dict(item.pod.inside.env.get(item.name, {})),
+            quantity=lambda item: f"container {item.name}",
+            table_order=2,
+        ),
+        Field(
+            "write",
+            lambda item: item.pod.inside.writes.get(item.name, Sourced()),
+            quantity=lambda item: f"container {item.name} write",
+            applies=lambda item: item.name in item.pod.inside.writes,
+            table_order=3,
+        ),
+    ],
+    locate=lambda place, name, item: replace(place, title=item.title),
+)
+
+VOLUME = Record[dict[str, Sourced]](
+    [
+        Field("size_mib", lambda sizes: sizes["size_mib"], rule=SETTING, table_order=1),
+        Field("used_mib", lambda sizes: sizes["used_mib"], rule=Rule(is_sampled=True, noise=1), table_order=1),
+    ],
+    locate=locate_by_title("volume {}"),
+)
+VOLUMES = Record[ObservedPod]([Collection("volumes", VOLUME, lambda pod: pod.inside.volumes, "volume")])
+
+CLASS_FIELDS: tuple[Field[ObservedPod], ...] = (
+    Field(
+        "stored",
+        lambda pod: pod.listed.stored if pod.listed else None,
+        lambda pod: pod.source("spec", "resources"),
+        quantity="pod-level block",
+        rule=SETTING,
+    ),
+    Field(
+        "status_class",
+        lambda pod: pod.status_class,
+        lambda pod: pod.source("status", "qosClass"),
+        quantity="class",
+        rule=SETTING,
+    ),
+    Field(
+        "cgroup_class",
+        lambda pod: pod.cgroup_class,
+        lambda pod: pod.cgroup.source,
+        quantity="class of the cgroup",
+        rule=SETTING,
+    ),
+)
+
+POD_ITSELF = Record[ObservedPod](
+    [
+        *CLASS_FIELDS,
+        Field("cgroup_path", lambda pod: pod.path, lambda pod: pod.cgroup.source, rule=NOT_COMPARED),
+        Alias(Field("expected_class", lambda pod: pod.expected.qos if pod.expected else None)),
+        Alias(Field("class", lambda pod: pod.status_class)),
+        Alias(Field("path", lambda pod: pod.path)),
+        Field("", lambda pod: pod.slice, lambda pod: pod.cgroup.source, quantity="slice", rule=SETTING),
+        Nested("pod", CGROUP, lambda pod: Cgroup(pod.cgroup)),
+        Alias(Nested("container", CGROUP, _select_first_cgroup)),
+        Alias(Field("oom_score_adj_all", _list_first_oom_score_adjs)),
+        Alias(Field("oom_score_adj", lambda pod: pod.first.oom_score_adj if pod.first else None)),
+        Alias(Field("oom_score", lambda pod: pod.first.oom_score if pod.first else None)),
+        Field("expected", _read_expected, rule=NOT_COMPARED),
+    ],
+    extras=[],
+)
+"""The values of a pod without its containers and volumes."""
+
+POD = Record[ObservedPod](
+    [
+        Include(POD_ITSELF, lambda pod: pod),
+        Collection("containers", CONTAINER, select_containers, "container"),
+        Include(VOLUMES, lambda pod: pod),
+    ],
+    locate=locate_pod,
+)
+PODS = Collection[NodeSnapshot]("pods", POD, lambda node: node.pods, "pod")
