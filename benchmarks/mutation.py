@@ -32,6 +32,7 @@ AREAS = {
             "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "_is_same_input", "canonical_json", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
+            "lab.stages.common.pod_use": ["StagePodsǁ*"],
             "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["assess_*", "list_reusable", "find_current"],
             "lab.results.standing": ["assess"],
@@ -87,7 +88,10 @@ AREAS = {
         ["tests/stages/cpu"],
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
-    "admission": ({"lab.preparation.submission.admission": ["*"]}, ["tests/stages/common"]),
+    "admission": (
+        {f"lab.{name}": ["*"] for name in ("preparation.submission.admission", "stages.common.admissions.records")},
+        ["tests/preparation/submission", "tests/stages/common"],
+    ),
     "timeline": (
         {"lab.workloads.pod_history.timeline": ["*"]},
         ["tests/workloads/pod_history", "tests/workloads/steps"],

@@ -16,8 +16,8 @@ from lab.answers.outcomes import PodOutcome, read_outcome
 from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, Raw
 from lab.kubernetes.client.responses import list_reasons, list_warnings
-from lab.preparation.submission.admission import ADMISSION_PREFIX
 from lab.stages import dry_run
+from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 
 class Source(enum.StrEnum):

@@ -17,8 +17,8 @@ from lab.claims.reads import find_unknown_choices
 from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
-from lab.preparation.submission.admission import read_edited_pods
 from lab.rules import qos
+from lab.stages.common.admissions.records import read_edited_pods
 from lab.stages.common.contract import Disturbance, Stage
 
 PROBLEM = "problem.txt"

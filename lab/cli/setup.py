@@ -67,6 +67,7 @@ def make_lab(
     from lab.claims import history
     from lab.kubernetes import Kubernetes
     from lab.nodes import load_provider
+    from lab.preparation.hook import UserPods
     from lab.results.store import Store
     from lab.runner.claim_check import drop_retired
     from lab.runner.lab import Lab
@@ -90,6 +91,7 @@ def make_lab(
             progress=console.say,
             architecture=lambda: backend.architecture(),
         ),
+        preparation=UserPods(cache, console.say),
         experiment=experiment,
         scripts=scripts,
         claims=drop_retired(claims, experiment),

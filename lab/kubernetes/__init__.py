@@ -44,12 +44,10 @@ class Kubernetes:
     ) -> None:
         # Imported lazily: reading stored results does not need its dependencies.
         from lab.kubernetes.binaries.releases import Releases
-        from lab.preparation.images.cache import ImageCache
 
         self._cache = cache.absolute()
         self._progress = progress
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
-        self.images = ImageCache(self._cache, progress)
         self._distros: dict[str, Distro] = {}
         for name in DISTROS:
             distro_class = distro(name)

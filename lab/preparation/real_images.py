@@ -9,7 +9,7 @@ from lab.experiment.loads import build_command
 from lab.experiment.model import Experiment
 from lab.experiment.render import render_objects
 from lab.experiment.schema import Load
-from lab.preparation.masks.masked_output import build_masker, list_objects
+from lab.preparation.masks.masked_output import list_objects
 from lab.preparation.masks.secrets import strip_values, validate_values
 
 UNREPRESENTATIVE = (
@@ -27,11 +27,6 @@ def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
         if any(command != idle_command for command in commands):
             raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
     validate_values(list_objects(experiment))
-
-
-def mask_text(experiment: Experiment, text: str) -> str:
-    """Mask the experiment's Secrets in a text that does not pass through a stage's context."""
-    return build_masker(experiment).mask(text)
 
 
 def strip_secrets(experiment: Experiment, manifests: Mapping[str, str]) -> dict[str, str]:

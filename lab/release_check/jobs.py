@@ -193,7 +193,7 @@ def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStore
         raise _Unsuitable(f"its claims need a stage that `lab run` skips by default: {', '.join(sorted(missing))}")
     if "steps" in claimed and not lab.experiment.steps:
         raise _Unsuitable("it needs an upgrade path: see its CLAIM.md")
-    if not all(archive.exists() for archive in lab.preparation.images.sources.values()):
+    if not all(archive.exists() for archive in lab.experiment.images.values()):
         raise _Unsuitable("its images are not built: see its CLAIM.md")
     stages = tuple(stage for stage in plan.stages if stage.name in claimed)
     plan = replace(plan, stages=stages)

@@ -32,10 +32,10 @@ from pathlib import Path
 from lab.core.model import Raw
 from lab.core.old_rules import OldRule
 from lab.experiment.loading import read_experiment
-from lab.preparation.submission.admission import read_admissions
 from lab.results.identity.revisions import find_revision
 from lab.results.identity.stored import INPUT_ERRORS, identify, list_changes
 from lab.results.store import Attempt
+from lab.stages.common.admissions.records import read_admissions
 
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """These took all stored text as complete."""

@@ -10,10 +10,9 @@ from pathlib import Path
 
 from lab import __version__
 from lab.core.files import write_atomically
-from lab.core.model import Cell, mask_secrets
+from lab.core.model import Cell
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
-from lab.preparation.masks.masked_output import build_masker
 from lab.results.store import read_text
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -72,12 +71,7 @@ class BugReport:
         self._saved_errors = len(self.errors)
 
     def _write(self, name: str, text: str) -> None:
-        masker = build_masker(self._lab.experiment)
-        if name.endswith(".json"):
-            # Only the document shows where a message that the kubelet has cut begins. An error can take its place.
-            with suppress(ValueError):
-                text = masker.mask_json(text, "message")
-        masked = CREDENTIAL_PATTERN.sub("***", masker.mask(mask_secrets(text), may_be_cut=True))
+        masked = CREDENTIAL_PATTERN.sub("***", self._lab.preparation.mask_file(self._lab.experiment, name, text))
         file = self._folder / name
         try:
             write_atomically(file, masked.encode(errors="replace"))

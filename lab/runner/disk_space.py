@@ -24,7 +24,7 @@ def fit(plan: Plan, lab: Lab) -> Plan:
     # The logs are in the cache, like the folders of the nodes.
     cache = find_existing(lab.logs.parent)
     free_mib = read_free_mib(cache)
-    node_mib = NODE_MIB + _measure_images_mib(plan, lab)
+    node_mib = NODE_MIB + lab.fetch_images(plan).measure_bytes() // MIB
     least = len(plan.cells) if plan.keep == "always" else 1
     if free_mib < SPARE_MIB + least * node_mib:
         need = _describe_need(cache, free_mib, least, node_mib)
@@ -46,10 +46,3 @@ def fit(plan: Plan, lab: Lab) -> Plan:
 def _describe_need(cache: Path, free_mib: int, nodes: int, node_mib: int) -> str:
     needed_mib = SPARE_MIB + nodes * node_mib
     return f"{free_mib} MiB free at {cache}, but {needed_mib} MiB are needed for {count(nodes, 'node')}"
-
-
-def _measure_images_mib(plan: Plan, lab: Lab) -> int:
-    layer_sizes: dict[str, int] = {}
-    for image in lab.fetch_all_images(plan):
-        layer_sizes.update(image.read_layer_sizes())
-    return sum(layer_sizes.values()) // MIB

@@ -14,7 +14,6 @@ from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
-from lab.preparation.images import admission_policy
 from lab.runner.lab import Lab
 
 SYSTEM_NAMESPACE = "kube-system"
@@ -34,7 +33,7 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
-        admission_policy.enforce(cluster.kubectl)
+        lab.preparation.isolate(cluster.kubectl)
     quota_namespaces = sorted({case.quota_namespace for case in lab.experiment.cases.values()} - {""})
     if quota_namespaces:
         with suppress(LabError):

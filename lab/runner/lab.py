@@ -13,9 +13,6 @@ from lab.experiment.model import Experiment
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
-from lab.preparation.images.cache import Image
-from lab.preparation.images.sources import list_sources
-from lab.preparation.real_images import mask_text
 from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity import node_setup
@@ -24,6 +21,7 @@ from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
 from lab.runner.cores import Cpus, Turns
 from lab.runner.plan import Plan
+from lab.runner.preparation import Images, Preparation
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.other_work.quiet import WaitBudget
 
@@ -34,6 +32,7 @@ class Lab:
 
     provider: Provider
     kubernetes: Kubernetes
+    preparation: Preparation
     experiment: Experiment
     scripts: Mapping[str, str]
     claims: history.ClaimFile
@@ -64,7 +63,8 @@ class Lab:
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""
         stamp = stage.stamp(self.experiment, self.scripts, options, cell.distro)
-        digests = {f"image/{image.reference}": image.digest for image in self.fetch_images()}
+        images = self.preparation.fetch_images(self.experiment, {})
+        digests = {f"image/{reference}": digest for reference, digest in images.digests.items()}
         return Stamp(inputs={**stamp.inputs, **digests})
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
@@ -82,16 +82,9 @@ class Lab:
             has_services=self.experiment.uses_services and kernel.KUBE_PROXY_MODULES not in missing,
         )
 
-    def fetch_images(self) -> list[Image]:
-        """Return the experiment's own images. Only the first call reads registries and archives."""
-        sources = list_sources(self.experiment)
-        return self.kubernetes.images.fetch(sources) if sources else []
-
-    def fetch_all_images(self, plan: Plan) -> list[Image]:
+    def fetch_images(self, plan: Plan) -> Images:
         """Return the images that a node gets: those of the experiment, and those for the user's own work."""
-        if not plan.kept_images:
-            return self.fetch_images()
-        return self.kubernetes.images.fetch({**list_sources(self.experiment), **plan.kept_images})
+        return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:
         """Return whether the nodes of a plan should have kube-proxy and CoreDNS."""
@@ -104,4 +97,4 @@ class Lab:
 
     def mask(self, text: str) -> str:
         """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""
-        return mask_text(self.experiment, text)
+        return self.preparation.mask(self.experiment, text)

@@ -16,7 +16,6 @@ from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
-from lab.preparation.images.node import import_images, list_files
 from lab.runner import busy_machine, keeping
 from lab.runner.announcing import announce_result
 from lab.runner.attempt import store_attempt
@@ -91,7 +90,7 @@ def _gather_files(run: CellRun) -> dict[str, Path]:
         files.update(lab.kubernetes.prepare(cell, lab.provider.name))
     if lab.experiment.program:
         files.update(lab.kubernetes.prepare_program(lab.experiment.program))
-    files.update(list_files(lab.fetch_all_images(run.plan)))
+    files.update(lab.fetch_images(run.plan).files)
     if lab.should_fetch_addons(run.plan):
         files.update(lab.kubernetes.prepare_addons(run.cell).files)
     return files
@@ -195,12 +194,12 @@ def _explain_missing_services(node: Node, run: CellRun) -> str:
 
 
 def _import_images(node: Node, run: CellRun) -> None:
-    images = run.lab.fetch_all_images(run.plan)
-    if images:
+    images = run.lab.fetch_images(run.plan)
+    if images.digests:
         # Unpacking is computation, which gains from more cores.
         run.confinement.release()
         run.show_status("install", "importing images")
-        import_images(node.host, images)
+        images.import_on(node.host)
 
 
 def _start_program(run: CellRun) -> None:

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import Cell
-from lab.preparation.images.reference import Reference
 from lab.stages.common.contract import Options, Stage
 
 
@@ -27,7 +26,7 @@ class Plan:
     """The stages that a cell skips, because a stored attempt stands for them."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
-    kept_images: Mapping[Reference, Path] = field(default_factory=dict)
+    kept_images: Mapping[str, Path] = field(default_factory=dict)
     """Archives to load for the user's work in a kept cluster. No stamp covers them."""
 
     def select_stages(self, cell: Cell) -> tuple[Stage, ...]:

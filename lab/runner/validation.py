@@ -17,8 +17,6 @@ from lab.kubernetes.binaries.releases import explain_missing_release, is_known_r
 from lab.kubernetes.features.locked_gates import check_fix_exists, check_not_locked
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
-from lab.preparation.images import isolation
-from lab.preparation.images.sources import list_sources
 from lab.report.omissions import MESSAGE_COLUMNS
 from lab.results.choice import get_sort_key
 from lab.results.edits import name_edits
@@ -114,7 +112,7 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     experiment = lab.experiment
     node = experiment.node if lab.provider.name == "local" else None
     checks: list[Callable[[], object]] = [
-        partial(isolation.validate, experiment),
+        partial(lab.preparation.validate, experiment),
         partial(inside.validate_writes, experiment),
     ]
     if pages := experiment.node.hugepages:
@@ -182,11 +180,10 @@ def prepare_images(plan: Plan, lab: Lab) -> None:
             raise UsageError(f"real images {problem}")
         if lab.experiment.node.kernel_parameters:
             raise UsageError(f"kernel parameters {problem}")
-    needs_registry = None in list_sources(lab.experiment).values()
-    if needs_registry:
+    if lab.preparation.needs_registry(lab.experiment):
         # Nothing is downloaded from a registry for a node that cannot start.
         lab.provider.require_ready()
-    lab.fetch_all_images(plan)
+    lab.fetch_images(plan)
 
 
 def list_warnings(plan: Plan, lab: Lab) -> list[str]:

@@ -14,7 +14,7 @@ from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE
-from lab.preparation.submission.admission import ask_pod_security, format_rejection, wait_for_namespace
+from lab.stages.common.admissions.requests import ask_pod_security, format_rejection, wait_for_namespace
 from lab.stages.common.collecting import admission_waits
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Setup, Stage
@@ -55,7 +55,7 @@ def validate(setup: Setup) -> None:
 
 def collect(ctx: StageContext) -> None:
     """Apply the objects of the stage, and submit every pod. A failure keeps the responses before it."""
-    ctx.apply_objects(STAGE_NAME)
+    ctx.apply_objects(STAGE)
     objects = list_objects(ctx.experiment)
     if admission_waits.has_kind(objects, "ResourceQuota"):
         admission_waits.wait_for_quotas(ctx)

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple
 
-from lab.core.model import Raw
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
@@ -25,15 +22,14 @@ from lab.observe.node import (
 from lab.observe.turns import parse_turns
 from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.stages import qos_class
-from lab.stages.common.collecting import displacement, inside
-from lab.stages.common.collecting.context import REJECTED, StageContext
+from lab.stages.common.collecting import inside
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.values.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.values.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 ALL_PODS = "kubepods.slice"
-FAILURES_FILE = "not-running.json"
 
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
 """The values of the cgroup files that the kubelet sets only with optional features."""
@@ -217,32 +213,3 @@ STAGE: Stage[NodeSnapshot] = Stage(
     remarks=remarks,
     is_final=qos_class.has_unscheduled_pod,
 )
-
-
-def collect_for_try(ctx: StageContext) -> None:
-    """Read the cgroups of the pods that run, and record why the others do not."""
-    with displacement.prevent(ctx.cluster, ctx.experiment):
-        ctx.wait_healthy(allow_other_taints=True)
-        failures = qos_class.measure_pods(ctx, "kernel")
-    save_failures(ctx, failures)
-
-
-def save_failures(ctx: StageContext, failures: Mapping[str, str]) -> None:
-    """Save why pods are not running, by name."""
-    ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
-
-
-class StartFailure(NamedTuple):
-    """Why a pod is not running. A rejection by the API server is an answer, and anything else is none."""
-
-    is_rejection: bool
-    text: str
-
-
-def read_failures(raw: Raw) -> dict[str, StartFailure]:
-    """Return why pods are not running, by name."""
-    texts = json.loads(raw[FAILURES_FILE])
-    return {name: StartFailure(text.startswith(REJECTED), text) for name, text in texts.items()}
-
-
-TRY_STAGE = replace(STAGE, title="creating the pods", collect=collect_for_try)

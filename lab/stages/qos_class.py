@@ -41,7 +41,7 @@ def collect(ctx: StageContext, stage: str = "class") -> None:
 def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     """Save the API objects and cgroups of the pods that start. Return the reasons of those that do not."""
     names = ctx.experiment.select_pods(stage)
-    ctx.apply_objects(stage)
+    ctx.apply_objects(by_name[stage])
     if any(policy.counted for policy in policies.list_policies(by_name[stage], ctx.experiment)):
         admission_waits.wait_for_quotas(ctx)
     ctx.delete_other_pods(names)

@@ -63,7 +63,7 @@ def collect(ctx: StageContext) -> None:
     has_default = ctx.experiment.get_settings("quota").default_quota
     if has_default:
         kubectl.apply(_render_quota(ctx.experiment))
-    ctx.apply_objects("quota", **POD_OVERRIDES)
+    ctx.apply_objects(STAGE, **POD_OVERRIDES)
     selected = [DEFAULT_QUOTA] if has_default and has_only_default_quota(ctx.experiment) else []
     if not selected:
         ctx.save(PLAN, json.dumps({"cases": names, "default_quota": has_default}) + "\n")

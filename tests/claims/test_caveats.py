@@ -18,6 +18,7 @@ from lab.runner.claim_check import list_warnings
 from lab.stages import by_name
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.values.declarations import Each
+from lab.workloads.steps.actions import record_static_pods
 from tests.conftest import ROOT
 from tests.helpers.captures import cell_of
 
@@ -377,7 +378,7 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
     ctx = StageContext(
         cluster=None, experiment=read_experiment(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
     )
-    ctx.record_static_pod("web")
+    record_static_pods(ctx)
 
     # A verdict does not depend on the wording.
     (file,) = raw

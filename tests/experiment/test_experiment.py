@@ -20,9 +20,9 @@ from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.preparation.images.sources import list_sources
-from lab.preparation.submission.admission import read_admissions
 from lab.results.identity.compare import identify_plan
 from lab.stages import by_name
+from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT
 from tests.helpers.pod_strategies import pods

@@ -10,9 +10,9 @@ import yaml
 
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import finish_command
-from lab.stages.common.collecting.context import StageContext
 from lab.tools.tryout import adhoc
 from tests.helpers.manifests import parse_workloads
+from tests.helpers.preparation import build_context
 from tests.helpers.responses import add_status
 
 QUOTA_NAMESPACE = "lab-home-1"
@@ -124,6 +124,5 @@ def submit(server, objects, folder):
     experiment = adhoc.build_experiment(workloads, folder)
     cluster = SimpleNamespace(kubectl=Kubectl(host=server, argv=("kubectl",), kubeconfig="config"))
     raw = {}
-    ctx = StageContext(cluster=cluster, experiment=experiment, save=raw.__setitem__, params={}, seed=0, progress=print)
-    ctx.create_pods(experiment.pods)
+    build_context(cluster, experiment, raw.__setitem__).create_pods(experiment.pods)
     return workloads, raw

@@ -27,6 +27,7 @@ from lab.runner.schedule import assess_plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.helpers.captures import ROOT, cell_of, load
+from tests.helpers.preparation import prepare_with
 
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
 CLASS = by_name["class"]
@@ -50,7 +51,8 @@ def make_lab(tmp_path):
         (tmp_path / "manifests/cases.toml").write_text(cases)
         return Lab(
             provider=SimpleNamespace(list_missing_features=tuple, describe_own_kernel=str, describe_node=lambda: facts),
-            kubernetes=SimpleNamespace(images=SimpleNamespace(fetch=fetch)),
+            kubernetes=None,
+            preparation=prepare_with(fetch),
             experiment=read_experiment(tmp_path),
             scripts=SCRIPTS | dict(scripts),
             claims=ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=(), state="clean"),

@@ -25,6 +25,7 @@ from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.stages import by_name
 from lab.stages.common.contract import Options
+from tests.helpers.preparation import prepare_with
 from tests.results.test_identity import NEW, SCRIPTS
 
 POD = {"containers": [{"name": "app", "image": "example.com/app:1"}, {"name": "proxy", "image": "example.com/app:1"}]}
@@ -171,7 +172,8 @@ def make_lab(folder, data):
     size = NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib).describe_size()
     return Lab(
         provider=SimpleNamespace(list_missing_features=tuple, describe_own_kernel=str, describe_node=lambda: size),
-        kubernetes=SimpleNamespace(images=SimpleNamespace(fetch=fetch)),
+        kubernetes=None,
+        preparation=prepare_with(fetch),
         experiment=experiment,
         scripts=SCRIPTS,
         claims=ClaimFile(path=folder / "CLAIM.md", text="", claims=(), state="clean"),

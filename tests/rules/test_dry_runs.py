@@ -13,6 +13,7 @@ from msgspec import structs
 from lab.core.model import UsageError
 from lab.preparation.submission import admission
 from lab.preparation.submission.quota_trial import sort_by_turn
+from lab.stages.common.admissions.requests import format_rejection, move_pod
 from lab.tools.check.discovery import Discovery
 from lab.tools.check.planning import plan_questions
 from lab.tools.check.submitting import submit
@@ -94,7 +95,7 @@ def ask_as_the_lab(api_server, text, folder):
         path = "/apis/apps/v1/namespaces/default/deployments?dryRun=All&fieldValidation=Strict"
         status, answer = api_server.post(path, owner)
     else:
-        status, answer = api_server.dry_run("default", admission.move_pod(experiment.substitute(name).original, ""))
+        status, answer = api_server.dry_run("default", move_pod(experiment.substitute(name).original, ""))
     return answer if status == 201 else None
 
 
@@ -161,7 +162,7 @@ def admit(api_server, folder, objects, hard):
         rejection = case.rejections.get(api_server.cell.version)
         response = admission.check(api_server.kubectl, experiment.substitute(name), case, records.append, rejection)
         if response.exit_status:
-            answers[name] = admission.format_rejection(response.stderr)
+            answers[name] = format_rejection(response.stderr)
         else:
             replicas = json.loads(records[0])["replicas"]
             answers[name] = f"{replicas['admitted']} admitted {replicas['rejection']}"

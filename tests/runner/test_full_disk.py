@@ -21,6 +21,7 @@ from lab.nodes.local import debian, image, kernel, machine, system
 from lab.nodes.local.provider import LocalProvider
 from lab.preparation.images import skopeo
 from lab.preparation.images.cache import ImageCache
+from lab.preparation.images.node import NodeImages
 from lab.runner import disk_space
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
@@ -113,7 +114,7 @@ def test_kept_nodes_need_room_together(lab, notes, tmp_path, free_mib):
 def test_images_need_room_on_every_node(tmp_path, free_mib):
     free_mib[tmp_path] = 2500
     large = Mock(read_layer_sizes=lambda: {"layer": 1 << 30})
-    lab = Mock(logs=tmp_path / "logs", fetch_all_images=lambda _: [large])
+    lab = Mock(logs=tmp_path / "logs", fetch_images=lambda _: NodeImages([large]))
     lab.provider.count_memory_on_disk_mib.return_value = 0
     assert disk_space.fit(plan(cells=(OLD, NEW), parallel=2), lab).parallel == 1
 
@@ -124,7 +125,7 @@ def test_memory_that_is_kept_on_disk_needs_room(tmp_path, free_mib, monkeypatch,
     monkeypatch.setattr(system, "allows_execution", lambda folder: True)
     free_mib.update({tmp_path: 3000, machine.SHARED_MEMORY: shared_mib})
     provider = LocalProvider(tmp_path, None, NodeOptions(), print)
-    lab = Mock(logs=tmp_path / "logs", fetch_all_images=lambda _: [], provider=provider)
+    lab = Mock(logs=tmp_path / "logs", fetch_images=lambda _: NodeImages([]), provider=provider)
     assert disk_space.fit(plan(cells=(OLD, NEW), parallel=2), lab).parallel == parallel
 
 

@@ -51,6 +51,7 @@ from lab.runner.schedule import assess_plan, drop_measured, list_reusable
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.helpers.captures import EXPERIMENT, ROOT, cell_of, claims, load
+from tests.helpers.preparation import prepare_with
 
 OLD = cell_of("v1.34.12")
 NEW = cell_of("v1.37.1")
@@ -199,6 +200,7 @@ def lab(tmp_path, notes):
     return Lab(
         provider=Provider(notes), kubernetes=Kubernetes(), experiment=EXPERIMENT, scripts=SCRIPTS, claims=committed,
         store=Store(tmp_path / "results"), logs=tmp_path / "logs", log=print,
+        preparation=prepare_with(lambda sources: []),
     )  # fmt: skip
 
 
@@ -431,7 +433,7 @@ def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
 
 def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
     def compute_stamp(digest):
-        monkeypatch.setattr(Lab, "fetch_images", lambda self: [Mock(reference="app:1", digest=digest)])
+        monkeypatch.setattr(lab.preparation, "fetch_images", lambda *_: Mock(digests={"app:1": digest}))
         return lab.compute_stamp(by_name["class"], NEW, Options())
 
     assert compute_stamp("a" * 64) == compute_stamp("a" * 64) != compute_stamp("b" * 64)

@@ -61,7 +61,7 @@ def test_kernel_parameters_need_upstream_kubernetes(lab, tmp_path):
 def test_no_image_is_downloaded_for_a_node_that_cannot_start(lab, tmp_path):
     lab = build_lab(lab, tmp_path, {"node": {"real_images": True}}, containers=[{"name": "app", "image": "app:1"}])
     lab.provider.require_ready = raising(NodeError("no kernel"))
-    lab.kubernetes.images = Mock(fetch=lambda sources: pytest.fail("downloaded"))
+    lab.preparation.images = Mock(fetch=lambda sources: pytest.fail("downloaded"))
     with pytest.raises(NodeError, match="no kernel"):
         validate(plan(cells=(NEW,)), lab)
 

@@ -14,7 +14,7 @@ import pytest
 from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault, TransportError, UsageError
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
-from lab.preparation.images.reference import Reference
+from lab.preparation.images.node import NodeImages
 from lab.runner import cores, lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan
@@ -123,13 +123,13 @@ def test_services_images_and_the_program_start_before_the_node_check(lab, notes,
         return replace(cluster, extend=lambda **_: notes.add("services"), read_again=lambda: cluster)
 
     lab.kubernetes.install = install_without_services
-    lab.kubernetes.images = Mock(fetch=lambda sources: [Mock(layout=tmp_path)])
+    lab.preparation.images = Mock(fetch=lambda sources: [Mock(layout=tmp_path)])
     lab.kubernetes.prepare_program = lambda program: {}
     lab.kubernetes.start_program = lambda program, cluster: notes.add("program")
-    monkeypatch.setattr(lifecycle, "import_images", lambda host, images: notes.add("images"))
+    monkeypatch.setattr(NodeImages, "import_on", lambda images, host: notes.add("images"))
     monkeypatch.setattr(lifecycle, "store_attempt", lambda stage, run: notes.add("stage"))
 
-    measure_cell(NEW, plan(replaying("class"), kept_images={Reference.parse("app:1"): Path("app.tar")}), lab, print)
+    measure_cell(NEW, plan(replaying("class"), kept_images={"app:1": Path("app.tar")}), lab, print)
 
     assert notes.read() == ["made", "services", "images", "program", "checked", "stage", "gone"]
 

@@ -6,9 +6,9 @@ from lab.core.model import UsageError
 from lab.experiment.loading import read_experiment
 from lab.experiment.schema import Load, TemplateCase
 from lab.stages import STAGES, WORKLOAD_STAGES, by_name, written
-from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Setup
 from tests.conftest import ROOT
+from tests.helpers.preparation import build_context
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.host import RecordingHost
 from tests.stages.requests.installation import install, redirect_to
@@ -66,9 +66,7 @@ def find_sent(stage, experiment):
         cluster = install(host, UPSTREAM, experiment, experiment.folder, user_access=False)
         host.run = intercept
         params = stage.params(Options())
-        context = StageContext(
-            cluster=cluster, experiment=experiment, save=print, params=params, seed=0, progress=print
-        )
+        context = build_context(cluster, experiment, print, stage.name, params=params)
         with pytest.raises(Sent) as sent:
             stage.collect(context)
     return str(sent.value)

@@ -154,7 +154,7 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate, missing: Sequence[Standing] = ()) -> list[str]:
     """Return the lines that describe a plan. With ``--missing``, they give the reason for each stage."""
-    from lab.preparation.submission.admission import format_substitutions
+    from lab.stages.common.admissions.records import format_substitutions
 
     if not plan.cells:
         return ["Nothing is missing."]

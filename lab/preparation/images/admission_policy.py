@@ -1,6 +1,6 @@
 """Makes the API server of a kept cluster refuse objects that would undo the isolation of real images.
 
-Those are the pods that :mod:`lab.preparation.images.isolation` refuses in the input, and objects that make the API server or
+Those are the pods that isolation.py refuses in the input, and objects that make the API server or
 the node connect to an address of their choice: neither is behind the pods' firewall. An ExternalName Service needs no
 rule, because the API server reaches Services through its tunnel, which refuses other destinations.
 

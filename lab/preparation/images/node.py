@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.nodes.host import Command, Host
@@ -18,20 +19,38 @@ tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.i
 """
 
 
-def list_files(images: Sequence[Image]) -> dict[str, Path]:
-    """Return the blobs by their path on the node. A layer of several images is listed once."""
-    files = {}
-    for image in images:
-        for blob in image.layout.glob("blobs/*/*"):
-            files[f"{LAYOUT}/{blob.relative_to(image.layout)}"] = blob
-    return files
+@dataclass(frozen=True, slots=True)
+class NodeImages:
+    """The images that a node gets."""
 
+    images: Sequence[Image]
 
-def import_images(host: Host, images: Sequence[Image]) -> None:
-    """Unpack the images under the references that the pods use, and pin them against garbage collection."""
-    manifests = []
-    for image in images:
-        annotations = {"io.containerd.image.name": str(image.reference)}
-        manifests.append(image.read_descriptor() | {"annotations": annotations})
-    index = json.dumps({"schemaVersion": 2, "manifests": manifests})
-    host.run(Command(argv=("sh", "-c", IMPORT), stdin=index.encode(), timeout_s=IMPORT_S))
+    @property
+    def digests(self) -> dict[str, str]:
+        """The digest of each image, by its reference."""
+        return {str(image.reference): image.digest for image in self.images}
+
+    @property
+    def files(self) -> dict[str, Path]:
+        """The blobs by their path on the node. A layer of several images is listed once."""
+        files = {}
+        for image in self.images:
+            for blob in image.layout.glob("blobs/*/*"):
+                files[f"{LAYOUT}/{blob.relative_to(image.layout)}"] = blob
+        return files
+
+    def measure_bytes(self) -> int:
+        """Return the size of the distinct layers."""
+        layer_sizes: dict[str, int] = {}
+        for image in self.images:
+            layer_sizes.update(image.read_layer_sizes())
+        return sum(layer_sizes.values())
+
+    def import_on(self, host: Host) -> None:
+        """Unpack the images under the references that the pods use, and pin them against garbage collection."""
+        manifests = []
+        for image in self.images:
+            annotations = {"io.containerd.image.name": str(image.reference)}
+            manifests.append(image.read_descriptor() | {"annotations": annotations})
+        index = json.dumps({"schemaVersion": 2, "manifests": manifests})
+        host.run(Command(argv=("sh", "-c", IMPORT), stdin=index.encode(), timeout_s=IMPORT_S))

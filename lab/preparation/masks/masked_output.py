@@ -38,6 +38,11 @@ def build_masker(experiment: Experiment) -> Masker:
     return Masker(objects)
 
 
+def mask_text(experiment: Experiment, text: str) -> str:
+    """Mask the experiment's Secrets in a text that does not pass through a stage's context."""
+    return build_masker(experiment).mask(text)
+
+
 def mask_output(ctx: StageContext) -> StageContext:
     """Return a context that masks what it saves and prints. A stage needs it if it runs the user's programs."""
     masker = build_masker(ctx.experiment)

@@ -13,8 +13,9 @@ from lab.experiment.substitution.edited import IMAGE
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.nodes.host import Deadline, wait_until
 from lab.preparation.submission import admission
-from lab.preparation.submission.quota_usage import RELEASE_S, list_quotas, read_usage, wait_for_release
+from lab.preparation.submission.quota_usage import RELEASE_S, read_usage, wait_for_release
 from lab.rules.rollout import compute_bounds
+from lab.stages.common.admissions.requests import format_rejection, list_quotas, move_pod
 
 _ERRORS = (CommandError, ParseError, WaitTimeout)
 """These leave the question of a rollout open, but do not keep the pods from being measured."""
@@ -84,7 +85,7 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
     case = experiment.cases[name]
     response = admission.dry_run(kubectl, _build_deployment(case), "/apis/apps/v1", "deployments")
     if response.exit_status:
-        return {"rejection": admission.format_rejection(response.stderr)}
+        return {"rejection": format_rejection(response.stderr)}
     spec = parse_object(response.stdout)["spec"]
     trial = {
         "replicas": spec["replicas"],
@@ -94,7 +95,7 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
     surge = compute_bounds(spec["replicas"], spec["strategy"]).surge
     pod = experiment.substitute(name)
     if pod and surge and trial["existing"] == spec["replicas"]:
-        trial["surge"] = _try_surge(kubectl, admission.move_pod(pod.original, case.quota_namespace), surge)
+        trial["surge"] = _try_surge(kubectl, move_pod(pod.original, case.quota_namespace), surge)
     return trial
 
 

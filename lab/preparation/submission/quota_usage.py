@@ -6,23 +6,17 @@ import json
 from collections.abc import Sequence
 from fractions import Fraction
 
-from lab.core.model import JSON
-from lab.kubernetes.client.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Deadline, wait_until
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.admissions.quota_records import Quota
+from lab.stages.common.admissions.requests import list_quotas
 
 Usage = dict[tuple[str, str], Fraction]
 """The used amounts by quota and resource."""
 RELEASE_S = 60.0
 STORED_PODS = "count/pods"
 """Unlike ``pods``, this resource includes the pods that have ended."""
-
-
-def list_quotas(kubectl: Kubectl, quota_namespace: str) -> list[JSON]:
-    """Return the ResourceQuotas of a namespace."""
-    response = kubectl.raw(f"/api/v1/namespaces/{quota_namespace}/resourcequotas")
-    return list(parse_object(response)["items"])
 
 
 def read_usage(kubectl: Kubectl, quota_namespace: str) -> Usage:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from lab.core.markdown import protect
 from lab.core.model import Cell, Verdict
-from lab.preparation.submission import admission
 from lab.report.analysis import Analysis
 from lab.report.article import remarks as article_remarks
 from lab.report.omissions import group_invalid, sort_for_display
@@ -15,6 +14,7 @@ from lab.results.contrast import get_software
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
+from lab.stages.common.admissions import records
 
 VERDICT_LABELS = {
     Verdict.HELD: "✅ held",
@@ -99,7 +99,7 @@ def list_notes(
             if with_remarks:
                 notes.extend(stage.remarks(attempt.observation))
             notes.extend(stage.notes(attempt.observation, analysis.labels))
-        notes.extend(admission.list_notes(attempt.raw(), analysis.labels, with_substitutions=with_remarks))
+        notes.extend(records.list_notes(attempt.raw(), analysis.labels, with_substitutions=with_remarks))
         if attempt.problem and with_problems:
             notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):

@@ -6,12 +6,12 @@ from lab.claims.judge import PROBLEM
 from lab.core.model import JSON
 from lab.experiment.model import Experiment
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.preparation.submission.admission import ADMISSION_PREFIX
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.admissions import helper_pods, policies
 from lab.stages.common.admissions.quota_records import EXCEEDED
+from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 LIMIT_RANGER = "kubernetes.io/limit-ranger"
 """The annotation of a pod that has got defaults from a LimitRange."""

@@ -5,8 +5,8 @@ Only ``collect`` does I/O. It saves raw output before anything parses it, so a s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence, Set
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping, Sequence, Set
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, Literal
 
 from typing_extensions import TypeVar
@@ -17,7 +17,7 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import NodeSettings
 from lab.stages.common.admissions import policies
 from lab.stages.common.other_work.contention import MAX_OTHER_WORK
-from lab.stages.common.pod_use import PodUse
+from lab.stages.common.pod_use import StagePods
 from lab.stages.common.values.declarations import Record, Value
 from lab.stages.common.values.tables import Columns, Labels, Table
 
@@ -65,7 +65,7 @@ class Disturbance(Generic[ObservationT]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stage(Generic[ObservationT]):
+class Stage(StagePods, Generic[ObservationT]):
     """One kind of measurement.
 
     The stamp covers ``version`` (increment it when ``collect`` changes), ``scripts``, ``manifests``, ``settings`` and
@@ -79,11 +79,9 @@ class Stage(Generic[ObservationT]):
     raise. The stage's plot shows its first table, unless it has a ``chart``.
     """
 
-    name: str
     title: str
     version: int
     scripts: tuple[str, ...]
-    pods: Callable[[Experiment], tuple[str, ...]]
     manifests: Callable[[Experiment], dict[str, str]]
     collect: Callable[[StageContext], None]
     parse: Callable[[Raw], ObservationT]
@@ -93,7 +91,6 @@ class Stage(Generic[ObservationT]):
     seconds: Callable[[Experiment, Options], float]
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
     """Notes that the end of a run leaves out: a verdict gives them if its claim depends on them."""
-    use: PodUse = field(default_factory=PodUse)
     settings: Callable[[Experiment], dict[str, Any]] | None = None
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     validate: Callable[[Setup], None] = lambda setup: None
@@ -122,19 +119,6 @@ class Stage(Generic[ObservationT]):
     """Returns a Markdown table of the pods along an upgrade path, if the observation has one."""
     configure: Callable[[Experiment], Stage[Any]] | None = None
     """Returns the stage as an experiment with real images needs it."""
-
-    @property
-    def pod_list(self) -> str:
-        """Where cases.toml lists the pods of the stage."""
-        return self.use.pod_list.format(stage=self.name)
-
-    def list_used_pods(self, experiment: Experiment) -> tuple[str, ...]:
-        """Return the pods that the stage measures, and those that run beside them."""
-        return self.pods(experiment) + self.use.companions(experiment)
-
-    def name_pods(self, experiment: Experiment) -> Collection[str]:
-        """Return the pods that a claim may name."""
-        return (self.use.name_pods or self.pods)(experiment)
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the names available to claims."""

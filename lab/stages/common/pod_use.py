@@ -6,7 +6,7 @@ The plan, the check of claims and the warning beside a verdict all derive from t
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import Raw
@@ -64,3 +64,25 @@ class PodUse:
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StagePods:
+    """The part of a stage that says which pods it runs."""
+
+    name: str
+    pods: Callable[[Experiment], tuple[str, ...]]
+    use: PodUse = field(default_factory=PodUse)
+
+    @property
+    def pod_list(self) -> str:
+        """Where cases.toml lists the pods of the stage."""
+        return self.use.pod_list.format(stage=self.name)
+
+    def list_used_pods(self, experiment: Experiment) -> tuple[str, ...]:
+        """Return the pods that the stage measures, and those that run beside them."""
+        return self.pods(experiment) + self.use.companions(experiment)
+
+    def name_pods(self, experiment: Experiment) -> Collection[str]:
+        """Return the pods that a claim may name."""
+        return (self.use.name_pods or self.pods)(experiment)

@@ -26,9 +26,9 @@ from lab.observe.node import sum_reserved_milli
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.common.admissions import helper_pods
 from lab.stages.common.collecting import displacement
 from lab.stages.common.collecting.context import RunningPod, StageContext, poll
+from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.collecting.startup import explain_stuck
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.common.other_work import quiet
@@ -164,13 +164,13 @@ def list_settings(experiment: Experiment) -> dict[str, Any]:
 
 def collect(ctx: StageContext) -> None:
     """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
-    with displacement.prevent(ctx.cluster, ctx.experiment), helper_pods.shelter(ctx, "cpu") as sheltered:
+    with displacement.prevent(ctx.cluster, ctx.experiment), shelter(ctx, "cpu") as sheltered:
         _run_windows(sheltered)
 
 
 def _run_windows(ctx: StageContext) -> None:
     ctx.ensure_critical(wait=False)
-    ctx.apply_objects("cpu")
+    ctx.apply_objects(STAGE)
     neighbour = _start_neighbour(ctx)
     ctx.ensure_critical()
     names = select_pods(ctx.experiment)

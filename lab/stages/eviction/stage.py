@@ -28,9 +28,10 @@ from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
-from lab.stages.common.admissions import helper_pods
+from lab.stages import by_name
 from lab.stages.common.collecting import displacement
 from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.stages.eviction import headroom, hog, working_sets
@@ -165,7 +166,7 @@ def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
 
 def collect(stage: str, ctx: StageContext) -> None:
     """Evict all pods that are not critical, once per repetition."""
-    with helper_pods.shelter(ctx, stage) as sheltered:
+    with shelter(ctx, stage) as sheltered:
         _run_repetitions(stage, sheltered)
 
 
@@ -175,7 +176,7 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
     count = int(ctx.params["repetitions"])
     plan = {"repetitions": count, "cases": cases, "params": dict(ctx.params)}
     ctx.save("plan.json", json.dumps(plan) + "\n")
-    ctx.apply_objects(stage)
+    ctx.apply_objects(by_name[stage])
     room = None
     for number in range(1, count + 1):
         _report(ctx, number, "resetting the node", 0.0)

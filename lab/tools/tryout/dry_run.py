@@ -15,8 +15,9 @@ from lab.manifest.controllers import POD_NAME_LABEL, add_revision, build_claims
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
 from lab.manifest.workloads import ACCOUNT, NAMESPACED_KINDS, Object, Workload, get_mapping, get_namespace
-from lab.preparation.submission.admission import format_claim_rejection, format_rejection
+from lab.preparation.submission.admission import format_claim_rejection
 from lab.stages.common.admissions.quota_records import EXCEEDED
+from lab.stages.common.admissions.requests import format_rejection
 from lab.terminal import console
 from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
 from lab.tools.pods.scope import select_security_labels

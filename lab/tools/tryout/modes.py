@@ -16,11 +16,12 @@ from lab.experiment.model import Experiment
 from lab.experiment.substitution.real_rows import VOLUME_PERIOD
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.results.reading import Reading
-from lab.stages import by_name, kernel
+from lab.stages import by_name
 from lab.stages.common.contract import Stage
 from lab.stages.cpu.stage import compute_required_cpus
 from lab.terminal import console
 from lab.tools.tryout import sizing
+from lab.tools.tryout.kernel_stage import TRY_STAGE
 from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE, build_extended_stage
 from lab.tools.tryout.output import cgroups, images, limit
 from lab.tools.tryout.output.pod_changes import PodChanges
@@ -122,7 +123,7 @@ class Cgroups(Mode):
 
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
         """See :class:`Mode`."""
-        return (kernel.TRY_STAGE,)
+        return (TRY_STAGE,)
 
     def show(self, shown: Shown) -> int:
         """See :class:`Mode`."""
@@ -142,7 +143,7 @@ class Cpu(Mode):
 
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
         """See :class:`Mode`."""
-        return kernel.TRY_STAGE, by_name["cpu"]
+        return TRY_STAGE, by_name["cpu"]
 
     def show(self, shown: Shown) -> int:
         """See :class:`Mode`."""

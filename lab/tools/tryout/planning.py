@@ -166,7 +166,10 @@ def _plan_group(
     if len(turns) > 1 or counted:
         stages = (kernel_stage.build_stage([list(map(make_pod_name, turn)) for turn in turns]),)
     stages = tuple(map(_mark_verdict, stages))
-    plan = replace(_build_plan(cells, stages, keeps=mode.keeps), kept_images=kept_images)
+    plan = replace(
+        _build_plan(cells, stages, keeps=mode.keeps),
+        kept_images={str(name): path for name, path in kept_images.items()},
+    )
     plan = set_parallel(plan, lab, None, USED_MIB + needs.memory_mib)
     validate(plan, lab)
     stage_names = tuple(stage.name for stage in stages)

@@ -14,7 +14,7 @@ from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.preparation.submission.admission import read_admissions
+from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.collecting.context import StageContext
 from lab.tools.tryout import memory, storage
 from lab.tools.tryout.memory import Growth, Sample, Thrashing

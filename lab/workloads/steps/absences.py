@@ -13,8 +13,8 @@ from lab.core.model import JSON, Raw
 from lab.experiment.schema import to_tuple
 from lab.observe.events import parse_api_events
 from lab.observe.pods import Container, ListedPod, parse_pod_list
-from lab.preparation.submission.admission import read_admissions
 from lab.rules.expected import INIT
+from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.pod_use import Absence, Absences
 from lab.workloads.pod_history.timeline import Kind, parse_time
 from lab.workloads.steps.observation import Snapshot, StepResult, StepResults

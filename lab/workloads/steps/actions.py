@@ -12,7 +12,8 @@ from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
-from lab.preparation.submission.admission import wait_for_namespace
+from lab.stages.common.admissions.records import STATIC_PREFIX, format_static_pod
+from lab.stages.common.admissions.requests import wait_for_namespace
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.workloads.steps import hog
 from lab.workloads.steps.answers import ActionResult, combine_responses
@@ -67,9 +68,16 @@ def _locate_manifest(ctx: StageContext, name: str) -> str:
     return f"{ctx.experiment.kubelet['staticPodPath']}/{name}.yaml"
 
 
+def record_static_pods(ctx: StageContext) -> None:
+    """Save what the lab changes in the static pods that come from a manifest."""
+    applied = dict.fromkeys(name for step in ctx.experiment.steps if step.apply for name in step.list_cases())
+    for number, name in enumerate(applied, start=1):
+        if ctx.experiment.cases[name].static and (pod := ctx.experiment.substitute(name)):
+            ctx.save(f"{STATIC_PREFIX}{number:03}.json", format_static_pod(pod))
+
+
 def _start_static_pod(ctx: StageContext, name: str) -> None:
     """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
-    ctx.record_static_pod(name)
     path = _locate_manifest(ctx, name)
     manifest = ctx.experiment.render(name)
     put_texts(ctx.host, {path: (manifest, 0o600)})

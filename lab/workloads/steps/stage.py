@@ -25,7 +25,7 @@ from lab.stages.common.contract import Options, Stage
 from lab.stages.eviction.hog import give_up
 from lab.stages.kernel import list_extra_files
 from lab.workloads.steps import hog, pod_use
-from lab.workloads.steps.actions import execute
+from lab.workloads.steps.actions import execute, record_static_pods
 from lab.workloads.steps.answers import ActionResult
 from lab.workloads.steps.components import list_restarts
 from lab.workloads.steps.observation import StepResults, parse
@@ -75,7 +75,8 @@ def _run_steps(ctx: StageContext) -> None:
     ctx.cluster.restore_kubelet()
     # Pressure from page cache or from an earlier stage would reject the pods of the first step.
     ctx.wait_healthy(allow_other_taints=True)
-    ctx.apply_objects("steps")
+    ctx.apply_objects(STAGE)
+    record_static_pods(ctx)
     # The events of an earlier stage would be taken for those of the first step.
     ctx.kubectl.call("delete", "--raw", EVENTS, repeatable=True)
     manage_logs(ctx, "reset")

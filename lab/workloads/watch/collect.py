@@ -15,8 +15,9 @@ from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
 from lab.preparation.masks.masked_output import mask_output
 from lab.preparation.real_images import validate_pods
-from lab.stages.common.admissions import helper_pods
+from lab.stages import by_name
 from lab.stages.common.collecting.context import POD_START_S, StageContext, describe_failures, poll
+from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.contract import Setup
 from lab.stages.common.other_work.contention import count_neighbour_processes, order_pods
@@ -79,7 +80,7 @@ def validate(setup: Setup) -> None:
 
 def collect(ctx: StageContext, should_stop: ShouldStop | None = None, extend: Extend | None = None) -> None:
     """Start the neighbour, then run every window."""
-    with helper_pods.shelter(mask_output(ctx), "watch") as sheltered:
+    with shelter(mask_output(ctx), "watch") as sheltered:
         _run_windows(sheltered, should_stop, extend)
 
 
@@ -96,7 +97,7 @@ def _run_windows(ctx: StageContext, should_stop: ShouldStop | None, extend: Exte
         "services": ctx.cluster.has_services,
     }
     ctx.save("plan.json", json.dumps(plan) + "\n")
-    ctx.apply_objects("watch")
+    ctx.apply_objects(by_name["watch"])
     ctx.wait_healthy()
     if settings.neighbour:
         _start_neighbour(ctx, settings.neighbour)
@@ -137,7 +138,7 @@ def run_window(
     cursor = ctx.get_journal_cursor()
     ctx.host.run(Command(argv=START, timeout_s=120))
     history = History()
-    with ctx.try_quotas(names):
+    with ctx.gate.submit(ctx, names):
         failures = _create_pods(ctx, names, history, extend)
     created = [name for name in names if name not in failures]
     with ctx.load.record() as snapshots:
@@ -181,7 +182,7 @@ def _create_pods(ctx: StageContext, names: Sequence[str], history: History, exte
         if _is_interrupted(extend):
             failures |= dict.fromkeys(group, NOT_REACHED)
             continue
-        failures |= ctx.submit_pods(group)
+        failures |= ctx.create_pods(group)
         if group is not groups[-1]:
             created = [name for name in group if name not in failures]
             is_hook = bool(ctx.experiment.cases[group[0]].helm_hook)

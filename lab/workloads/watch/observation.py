@@ -12,9 +12,9 @@ from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Hook, Probe
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation
-from lab.preparation.submission.admission import Admission
 from lab.rules.defaults import read_pod
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
+from lab.stages.common.admissions.records import Admission
 from lab.stages.common.other_work.contention import MachineLoad
 from lab.workloads.pod_history.containers import ContainerRecord
 from lab.workloads.pod_history.downward_api import find_node_sized_variables

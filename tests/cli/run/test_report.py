@@ -87,7 +87,7 @@ def test_the_cause_of_a_failed_stage_is_printed_once_for_all_its_claims(experime
 
 
 def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, monkeypatch):
-    monkeypatch.setattr("lab.preparation.submission.admission.list_notes", lambda *_, **__: ["a note of the stage"])
+    monkeypatch.setattr("lab.stages.common.admissions.records.list_notes", lambda *_, **__: ["a note of the stage"])
     assert main([*RUN, "--quick"]) == EXIT_OK
     assert "- a note of the stage" in capfd.readouterr().out
 

@@ -10,7 +10,7 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.preparation.images import cache, skopeo
-from lab.preparation.images.node import list_files
+from lab.preparation.images.node import NodeImages
 from lab.preparation.images.reference import Reference
 from tests.helpers.images import build_image, pack
 
@@ -30,7 +30,7 @@ def archive(tmp_path):
 
 def read_blobs(image):
     content = b""
-    for path in list_files([image]).values():
+    for path in NodeImages([image]).files.values():
         blob = path.read_bytes()
         if blob.startswith(b"\x1f\x8b"):
             blob = gzip.decompress(blob)

@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import CommandError
+from lab.preparation.hook import UserPods
 from lab.runner.bug_report import BugReport
 from lab.stages import by_name
 from lab.stages.common.collecting.context import StageContext
@@ -134,7 +135,9 @@ def test_a_bug_report_has_no_password(tmp_path, seed):
     say = TalkativeHost(rng, passwords).say
     cut_message = passwords[0].decode(errors="replace")[3:] + "." * 2000
     logs = {"journal.log": say(), "events.json": say(), "pods.json": json.dumps([say(), {"message": cut_message}])}
-    lab = Mock(logs=tmp_path / "logs", experiment=load(tmp_path, STEPS, *passwords))
+    lab = Mock(
+        logs=tmp_path / "logs", experiment=load(tmp_path, STEPS, *passwords), preparation=UserPods(tmp_path, print)
+    )
     lab.kubernetes.collect_logs.return_value = logs.items()
     report = BugReport(Scenario().cell, ["steps"], SimpleNamespace(run_id="run", options=Options()), lab)
     report.errors.append(say())

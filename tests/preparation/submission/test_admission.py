@@ -14,6 +14,9 @@ from lab.experiment.substitution.table import substitute
 from lab.kubernetes.client.kubectl import Kubectl
 from lab.nodes.host import Completed, finish_command
 from lab.preparation.submission import admission
+from lab.stages.common.admissions.records import format_substitutions, list_notes, read_admissions
+from lab.stages.common.admissions.requests import format_rejection
+from lab.stages.common.collecting.context import SubstitutionError
 from tests.helpers.captures import ROOT, cut, edit_json
 from tests.helpers.raw import ABSENT, read_raw, set_fields
 from tests.helpers.responses import add_status
@@ -102,9 +105,9 @@ def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fi
     cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
     response = cluster.check(name, **fields)
     assert (response.exit_status, response.stdout, response.stderr) == astuple(respond(name))[:3]
-    admissions = admission.read_admissions(cluster.raw)
+    admissions = read_admissions(cluster.raw)
     stored = admissions[name]
-    captured = admission.read_admissions(RAW)[name]
+    captured = read_admissions(RAW)[name]
     # The capture has older sentences, and no containers in its effects.
     edited = captured.edited and replace(captured.edited, effects=stored.effects)
     expected = replace(captured, substitutions=stored.substitutions, effects=stored.effects, edited=edited)
@@ -127,15 +130,15 @@ def test_the_pod_of_a_rejected_workload_is_not_submitted():
     rejection = OwnerRejection([NO_POLICY, "spec.parallelism: Invalid value"], spares_pod=False)
     response = cluster.check("gpu-4", rejection=rejection, owner=JOB, quota_namespace="home", replicas=2)
 
-    assert admission.format_rejection(response.stderr) == "; ".join(rejection.reasons)
+    assert format_rejection(response.stderr) == "; ".join(rejection.reasons)
     assert (cluster.dry_runs, cluster.replicas) == ([], [])
-    assert admission.read_admissions(cluster.raw)["gpu-4"].qos is None
+    assert read_admissions(cluster.raw)["gpu-4"].qos is None
 
 
 def test_the_pod_of_a_partial_workload_runs_and_the_rejection_is_named():
     cluster = accept("gpu-4")
     assert cluster.check("gpu-4", rejection=OwnerRejection(["no name"], spares_pod=True), owner=JOB).exit_status == 0
-    assert admission.read_admissions(cluster.raw)["gpu-4"].remarks[-1].endswith("partial manifest: no name")
+    assert read_admissions(cluster.raw)["gpu-4"].remarks[-1].endswith("partial manifest: no name")
 
 
 def test_an_accepted_workload_is_not_judged_again():
@@ -149,7 +152,7 @@ def test_an_accepted_workload_is_not_judged_again():
 )
 def test_the_response_to_a_workload_that_an_earlier_release_stored_is_read(owner, reason):
     raw = {"admission-001.json": json.dumps(RECORDS["gpu-4"] | {"owner": asdict(owner)})}
-    assert admission.read_admissions(raw)["gpu-4"].owner_rejection == reason
+    assert read_admissions(raw)["gpu-4"].owner_rejection == reason
 
 
 def test_no_response_is_no_rejection():
@@ -179,19 +182,19 @@ def test_the_original_is_judged_before_the_substituted_pod():
 )
 def test_a_pod_that_differs_from_the_original_is_not_measured(fields, difference):
     cluster = Cluster(respond("gpu-4"), respond("gpu-4", "substituted", fields))
-    with pytest.raises(admission.SubstitutionError, match=f"gpu-4.*{difference}"):
+    with pytest.raises(SubstitutionError, match=f"gpu-4.*{difference}"):
         cluster.check("gpu-4")
-    assert "gpu-4" in admission.read_admissions(cluster.raw)
+    assert "gpu-4" in read_admissions(cluster.raw)
 
 
 def test_a_rejection_of_the_substituted_pod_is_an_error_of_the_lab():
-    with pytest.raises(admission.SubstitutionError, match="rejects it: exceeded quota"):
+    with pytest.raises(SubstitutionError, match="rejects it: exceeded quota"):
         Cluster(respond("gpu-4"), respond("large-2")).check("gpu-4")
 
 
 def test_an_incomplete_substitution_is_an_error_unless_the_original_is_rejected():
     assert Cluster(respond("invalid-3")).check("invalid-3", {"volumes": ["malformed"]}).exit_status == 1
-    with pytest.raises(admission.SubstitutionError, match="errors remain: volumes"):
+    with pytest.raises(SubstitutionError, match="errors remain: volumes"):
         accept("gpu-4").check("gpu-4", {"volumes": ["malformed"]})
 
 
@@ -253,7 +256,7 @@ def test_the_original_and_its_replicas_are_admitted_once_in_their_quota_namespac
 def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
     cluster = accept("web-1", created=created)
     cluster.check("web-1", quota_namespace="home", replicas=wanted)
-    remarks = admission.read_admissions(cluster.raw)["web-1"].remarks
+    remarks = read_admissions(cluster.raw)["web-1"].remarks
     assert re.fullmatch(pattern, "".join(remarks[1:]))
 
 
@@ -271,11 +274,11 @@ def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
     ],
 )
 def test_a_rejection_is_reduced_to_its_reasons(stderr, reason):
-    assert admission.format_rejection(stderr) == reason
+    assert format_rejection(stderr) == reason
 
 
 def test_stored_records_have_the_class_and_the_warnings():
-    assert {name: (pod.qos, pod.warnings) for name, pod in admission.read_admissions(RAW).items()} == {
+    assert {name: (pod.qos, pod.warnings) for name, pod in read_admissions(RAW).items()} == {
         "web-1": ("Burstable", [DUPLICATE]),
         "large-2": (None, []),
         "invalid-3": (None, []),
@@ -286,13 +289,11 @@ def test_stored_records_have_the_class_and_the_warnings():
 def test_the_last_record_of_a_pod_counts():
     rejected = RAW["admission-002.json"].replace("large-2", "web-1")
     raw = {"admission-010.json": rejected, **RAW, "other.json": RAW["admission-001.json"]}
-    assert admission.read_admissions(raw)["web-1"].qos is None
+    assert read_admissions(raw)["web-1"].qos is None
 
 
 def test_an_accepted_pod_has_both_specs_and_its_rows():
-    admissions = admission.read_admissions(
-        read_raw("tests/data/captures/timeline") | {"admission-9": RAW["admission-002.json"]}
-    )
+    admissions = read_admissions(read_raw("tests/data/captures/timeline") | {"admission-9": RAW["admission-002.json"]})
     edited = admissions["scratch"].edited
 
     assert (edited.original["restartPolicy"], edited.substituted["restartPolicy"]) == ("Always", "Never")
@@ -310,7 +311,7 @@ def test_notes_have_the_warnings_and_group_the_substitutions():
         ".* in gpu-4: placement.*",
         ".* in gpu-4: devices.*",
     ]
-    notes = admission.list_notes(RAW, {"web-1": "shop"})
+    notes = list_notes(RAW, {"web-1": "shop"})
     assert re.fullmatch("\n".join(patterns), "\n".join(notes))
 
 
@@ -323,7 +324,7 @@ def test_notes_have_the_warnings_and_group_the_substitutions():
     ],
 )
 def test_substitutions_are_listed_under_their_pods(by_pod, pattern):
-    assert re.fullmatch(pattern, "\n".join(admission.format_substitutions(by_pod)))
+    assert re.fullmatch(pattern, "\n".join(format_substitutions(by_pod)))
 
 
 @pytest.mark.parametrize(
@@ -335,4 +336,4 @@ def test_an_unreadable_record_is_skipped(fields):
     edit_json(raw, "admission-001.json", lambda record: set_fields(record, fields))
     cut("admission-002.json")(raw)
     raw["admission-003.json"] = ""
-    assert list(admission.read_admissions(raw)) == ["gpu-4"]
+    assert list(read_admissions(raw)) == ["gpu-4"]

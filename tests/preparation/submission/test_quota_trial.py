@@ -3,8 +3,8 @@
 import pytest
 
 from lab.preparation.submission import quota_usage
-from lab.preparation.submission.admission import read_admissions
 from lab.stages.common.admissions.quota_records import read_quota_namespaces
+from lab.stages.common.admissions.records import read_admissions
 from tests.helpers.quota import INVALID, QUOTA_NAMESPACE, Server, make_workload, roll, submit
 
 FITS = "a rollout's surge of 1 pod fits"

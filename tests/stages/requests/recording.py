@@ -13,9 +13,9 @@ from lab.kubernetes.contract import Cluster
 from lab.results.identity import revisions
 from lab.results.store import Store
 from lab.stages import by_name
-from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from tests.conftest import ROOT
+from tests.helpers.preparation import build_context
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.history import Entry
 from tests.stages.requests.host import RecordingHost
@@ -75,13 +75,8 @@ def _collect(
     for delay_s, event in scenario.events.items():
         host.cluster.clock.schedule(delay_s, partial(event, host.cluster))
     host.cluster.clock.advance(0)
-    context = StageContext(
-        cluster=cluster,
-        experiment=experiment,
-        save=save,
-        params=stage.params(OPTIONS),
-        seed=0,
-        progress=lambda text: None,
+    context = build_context(
+        cluster, experiment, save, stage.name, params=stage.params(OPTIONS), progress=lambda _: None
     )
     if scenario.error:
         with pytest.raises(LabError, match=scenario.error):

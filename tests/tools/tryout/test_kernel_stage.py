@@ -7,14 +7,14 @@ import yaml
 
 from lab.answers.documents import Source, read_answers
 from lab.observe.turns import TURNS_FILE
-from lab.preparation.submission.admission import read_admissions
 from lab.stages import kernel
 from lab.stages.common.admissions.quota_records import read_quota_namespaces
-from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.contract import Options
 from lab.tools.tryout import adhoc, kernel_stage
 from tests.helpers.captures import ROOT
 from tests.helpers.manifests import parse_workloads
+from tests.helpers.preparation import build_context
 from tests.helpers.quota import Server, make_workload
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.host import RecordingHost
@@ -46,10 +46,7 @@ def collect(host, objects, turns, folder):
     with redirect_to(host):
         cluster = install(host, UPSTREAM, experiment, folder, user_access=False)
         params = stage.params(Options())
-        ctx = StageContext(
-            cluster=cluster, experiment=experiment, save=raw.__setitem__, params=params, seed=0, progress=print
-        )
-        stage.collect(ctx)
+        stage.collect(build_context(cluster, experiment, raw.__setitem__, "kernel", params=params))
     return raw
 
 
@@ -67,7 +64,7 @@ def test_each_turn_has_the_node_to_itself_and_all_failures_are_kept(tmp_path):
     raw = collect(host, [LIMIT_RANGE, *objects], [["a-1", "b-2"], ["c-3", "d-4"]], tmp_path)
 
     assert (list_pods(raw, 1), list_pods(raw, 2)) == (["a-1", "b-2"], ["c-3"])
-    failures = {name: failure.is_rejection for name, failure in kernel.read_failures(raw).items()}
+    failures = {name: failure.is_rejection for name, failure in kernel_stage.read_failures(raw).items()}
     assert failures == {"a-1": False, "d-4": True}
     assert sum(name.startswith("admission-") for name in raw) == 4
 

@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.preparation.submission.admission import Admission
 from lab.rules.expected import INIT, SIDECAR
+from lab.stages.common.admissions.records import Admission
 from lab.tools.tryout.output import advice
 from lab.workloads.pod_history.timeline import Event, Kind
 from lab.workloads.watch import stage

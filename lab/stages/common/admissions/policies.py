@@ -16,7 +16,6 @@ import json
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import yaml
 
@@ -28,10 +27,7 @@ from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS
 from lab.manifest.workloads import get_mapping, list_mappings
-
-if TYPE_CHECKING:
-    from lab.stages.common.contract import Stage
-
+from lab.stages.common.pod_use import StagePods
 
 POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages-.+|(requests|limits)\.(?!storage$).+")
 """What a quota can count of a pod: see ``MatchingResources`` in pkg/quota/v1/evaluator/core/pods.go."""
@@ -62,7 +58,7 @@ class Resident:
         return self.actual == pod.actual
 
 
-def list_policies(stage: Stage, experiment: Experiment) -> list[Resident]:
+def list_policies(stage: StagePods, experiment: Experiment) -> list[Resident]:
     """Return the policies that a stage applies, if they can concern a pod."""
     if not experiment.merges_namespaces:
         return []
@@ -94,7 +90,7 @@ def _list_counted(quota: JSON) -> tuple[str, ...]:
     return tuple(key for key in keys if POD_RESOURCE.fullmatch(key) or WORKLOAD_COUNT.fullmatch(key))
 
 
-def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
+def _list_pods(stage: StagePods, experiment: Experiment) -> list[Resident]:
     submitted = stage.use.submitted(experiment)
     pods = [Resident(name=name, written=written, actual=NAMESPACE) for name, written in submitted.items()]
     for name in stage.list_used_pods(experiment):
@@ -105,7 +101,7 @@ def _list_pods(stage: Stage, experiment: Experiment) -> list[Resident]:
     return pods
 
 
-def find_moves(stage: Stage, experiment: Experiment) -> dict[Resident, str | None]:
+def find_moves(stage: StagePods, experiment: Experiment) -> dict[Resident, str | None]:
     """Return the namespace of each policy whose pods are not where it is rendered, or None if it has no pods."""
     moves = {}
     for policy in list_policies(stage, experiment):
@@ -115,7 +111,7 @@ def find_moves(stage: Stage, experiment: Experiment) -> dict[Resident, str | Non
     return {policy: namespace for policy, namespace in moves.items() if namespace != policy.actual}
 
 
-def _list_step_cases(stage: Stage, experiment: Experiment) -> list[str]:
+def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
     """A step finds its objects where they are rendered."""
     steps = experiment.steps if stage.name == "steps" else ()
     return [name for step in steps for name in step.list_cases() if name in experiment.cases]
@@ -138,12 +134,12 @@ def apply_moves(case: str, manifest: str, moves: dict[Resident, str | None]) -> 
     return yaml.safe_dump_all(objects, sort_keys=False)
 
 
-def list_left_out(stage: Stage, experiment: Experiment) -> list[Resident]:
+def list_left_out(stage: StagePods, experiment: Experiment) -> list[Resident]:
     """Return the policies that reach no pod of a stage."""
     return [policy for policy, namespace in find_moves(stage, experiment).items() if namespace is None]
 
 
-def explain_conflict(stage: Stage, experiment: Experiment) -> str:
+def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
     """Return why a stage cannot give each pod exactly the policies of its namespace, or an empty string."""
     policies = [policy for policy in list_policies(stage, experiment) if policy.written]
     if not policies:
@@ -168,7 +164,7 @@ def explain_conflict(stage: Stage, experiment: Experiment) -> str:
     return ""
 
 
-def _advise(stage: Stage, experiment: Experiment, pods: Sequence[Resident]) -> str:
+def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[Resident]) -> str:
     by_namespace = group_pairs((pod.written, pod.name) for pod in pods)
     has_neighbour = len(pods) > len(stage.pods(experiment))
     if has_neighbour or len(by_namespace) == 1 or not stage.use.settings:
@@ -177,13 +173,13 @@ def _advise(stage: Stage, experiment: Experiment, pods: Sequence[Resident]) -> s
     return f"set {stage.pod_list} = {lists} in cases.toml, and measure the other pods in another experiment"
 
 
-def validate(stage: Stage, experiment: Experiment) -> None:
+def validate(stage: StagePods, experiment: Experiment) -> None:
     """Raise UsageError if a policy would act on a pod of another namespace."""
     if conflict := explain_conflict(stage, experiment):
         raise UsageError(conflict)
 
 
-def list_substitutions(stage: Stage, experiment: Experiment) -> Substitutions:
+def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
     """Return, for each pod, the substitutions that follow from the policies of a stage."""
     policies = list_policies(stage, experiment)
     if not policies:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
 from lab.nodes.host import Deadline
-from lab.preparation.submission.quota_usage import list_quotas
+from lab.stages.common.admissions.requests import list_quotas
 from lab.stages.common.collecting.context import StageContext, poll
 
 WAIT_S = 60.0

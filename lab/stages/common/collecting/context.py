@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import itertools
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import dataclass, field, replace
-from functools import partial
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import yaml
@@ -17,23 +15,21 @@ from lab.core.formatting import group_pairs
 from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment.model import Experiment
 from lab.experiment.schema import ENFORCE, NAMESPACE
-from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.kubectl import Kubectl, require_response
-from lab.kubernetes.client.responses import list_warnings
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubelet import pressure
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.preparation.submission import admission, quota_trial
-from lab.stages import by_name
-from lab.stages.common.admissions import helper_pods, policies, quota_records
+from lab.stages.common.admissions import helper_pods, policies
+from lab.stages.common.admissions.requests import format_rejection
 from lab.stages.common.collecting import displacement
 from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.other_work.load_log import LoadLog
 from lab.stages.common.other_work.quiet import WaitBudget
+from lab.stages.common.pod_use import StagePods
 
 T = TypeVar("T")
 NO_DEADLINE = Deadline(math.inf)
@@ -86,6 +82,23 @@ class RunningPod:
     container_id: str
 
 
+class SubstitutionError(NodeError):
+    """The lab cannot run a pod that is equivalent to the original."""
+
+
+class PodGate:
+    """What pods pass before they are created. This one is open: ``lab.preparation`` has that for a user's pods."""
+
+    @contextmanager
+    def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
+        """Yield the order in which the block creates the ``new`` pods. An earlier stage has left the ``kept`` ones."""
+        yield new
+
+    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
+        """Return the API server's rejection of a pod as it was written, if any. May raise SubstitutionError."""
+        return None
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StageContext:
     """One attempt of a stage on a cluster.
@@ -113,13 +126,7 @@ class StageContext:
     """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
-    admissions: dict[str, str] = field(default_factory=dict)
-    """The record of each pod's last admission. The stages of a node share it, because they can share the pod."""
-    policy_substitutions: policies.Substitutions = field(default_factory=dict)
-    """By pod, once the objects of the stage are applied."""
-    dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
-    admitted: frozenset[str] = frozenset()
-    """The cases that have passed :meth:`admit_pods`. They are created without another dry run."""
+    gate: PodGate = field(default_factory=PodGate)
 
     @property
     def host(self) -> Host:
@@ -190,69 +197,41 @@ class StageContext:
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
-        with self.try_quotas([name for name in cases if name not in self.admitted]):
-            return self.submit_pods(cases, **changes)
-
-    def admit_pods(self, cases: Sequence[str]) -> dict[str, str]:
-        """Do what :meth:`create_pods` does, except for creating the pods that would run."""
-        with self.try_quotas(cases):
-            ordered = quota_trial.sort_by_turn(cases, self.experiment)
-            reasons = {name: self._explain_refusal(name, {}) for name in ordered}
-        return {name: reason for name, reason in reasons.items() if reason}
-
-    @contextmanager
-    def try_quotas(self, cases: Sequence[str]) -> Iterator[None]:
-        """After a block that submits these pods for the first time, record their quotas and try their rollouts."""
-        quota_namespaces = quota_trial.find_empty_namespaces(
-            self.kubectl, [self.experiment.cases[name] for name in cases]
-        )
-        yield
-        for quota_namespace in quota_namespaces:
-            file = self._name_next_file(quota_records.QUOTAS_PREFIX)
-            self.save(file, quota_trial.try_namespace(self.kubectl, self.experiment, quota_namespace))
-
-    def submit_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
-        """Do what :meth:`create_pods` does, inside :meth:`try_quotas`."""
         existing = self.find_pods(cases)
         stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
         self.delete_pods(stale)
         missing = [name for name in cases if name in stale or name not in existing]
-        for name in cases:
-            if name not in missing and name in self.admissions and self.experiment.merges_namespaces:
-                self._save_admission(name, self.admissions[name])
         failures = {}
-        for name in quota_trial.sort_by_turn(missing, self.experiment):
-            if name not in self.admitted and (reason := self._explain_refusal(name, changes)):
-                failures[name] = reason
-                continue
-            try:
-                self._apply_pod(self.experiment.render(name, **changes))
-            except CommandError as error:
-                failures[name] = str(error)
-                if any(words in str(error) for words in REJECTION_WORDS):
-                    self.unstartable.add(name)
+        with self.gate.submit(self, missing, kept=[name for name in cases if name not in missing]) as ordered:
+            for name in ordered:
+                if reason := self.explain_refusal(name, changes):
+                    failures[name] = reason
+                    continue
+                try:
+                    self._apply_pod(self.experiment.render(name, **changes))
+                except CommandError as error:
+                    failures[name] = str(error)
+                    if any(words in str(error) for words in REJECTION_WORDS):
+                        self.unstartable.add(name)
         return failures
 
-    def _explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
+    def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
         """Submit a pod for admission. Return why it must not be created, or an empty string."""
         try:
-            rejection = self._admit(name, changes)
-        except (admission.SubstitutionError, CommandError) as error:
+            rejection = self.gate.admit(self, name, changes)
+        except (SubstitutionError, CommandError) as error:
             return str(error)
         if not rejection:
             return ""
         self.unstartable.add(name)
-        return REJECTED + admission.format_rejection(rejection.stderr)
+        return REJECTED + format_rejection(rejection.stderr)
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
         """Return whether an earlier stage has left this pod with another load."""
         if self.experiment.cases[name].namespace != NAMESPACE:
             return False
         wanted = self.experiment.render_spec(name, **changes)
-        return _get_command(pod["spec"]) != _get_command(wanted)
-
-    def _name_next_file(self, prefix: str) -> str:
-        return f"{prefix}{next(self.dry_runs):03}.json"
+        return bool(pod["spec"]["containers"][0].get("command") != wanted["containers"][0].get("command"))
 
     def _apply_pod(self, manifest: str) -> None:
         try:
@@ -272,7 +251,10 @@ class StageContext:
         if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
             self.progress(f"memory pressure on the node kept {', '.join(displaced)} from running; trying again")
             self.unstartable.clear()
-            self._delete_displaced(displaced)
+            for name in displaced:
+                namespace = self.experiment.cases[name].namespace
+                self.kubectl.request_deletion(namespace, [name])
+                self.wait_deleted([name], namespace)
             self.wait_healthy()
             failures, pods, stuck = self._create_and_wait(cases, changes)
             displacement.check(self.cluster, self.experiment, pods.values())
@@ -292,12 +274,6 @@ class StageContext:
         pods, stuck = self._wait_started([name for name in cases if name not in failures])
         return failures, pods, stuck
 
-    def _delete_displaced(self, cases: Sequence[str]) -> None:
-        for name in cases:
-            namespace = self.experiment.cases[name].namespace
-            self.kubectl.request_deletion(namespace, [name])
-            self.wait_deleted([name], namespace)
-
     def delete_cases(self, cases: Sequence[str]) -> None:
         """Delete the pods of these cases, in any namespace, and wait until they are gone."""
         by_namespace = group_pairs((self.experiment.cases[name].namespace, name) for name in cases)
@@ -308,38 +284,10 @@ class StageContext:
 
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
-        if rejection := self._admit(name, changes):
+        if rejection := self.gate.admit(self, name, changes):
             return rejection
         manifest = _get_last_object(self.experiment.render(name, **changes))
         return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
-
-    def _admit(self, name: str, changes: Mapping[str, Any]) -> Completed | None:
-        """Return the API server's rejection of the original pod, if any."""
-        pod = self.experiment.substitute(name, **changes)
-        if pod is None:
-            return None
-        if self.experiment.uses_services and not self.cluster.has_services:
-            pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
-        if self.params.get(VOLUME_STATS.id):
-            pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
-        case = self.experiment.cases[name]
-        pod = replace(pod, changes=pod.changes | self.policy_substitutions.get(name, {}))
-        rejection = case.rejections.get(self.cluster.cell.version) if case.rejections else None
-        response = admission.check(self.kubectl, pod, case, partial(self._save_admission, name), rejection)
-        for warning in list_warnings(response.stderr):
-            self.progress(f"{name}: API server warning: {warning}")
-        return response if response.exit_status else None
-
-    def _save_admission(self, name: str, record: str) -> None:
-        """The warnings beside a verdict derive from this record."""
-        self.admissions[name] = record
-        self.save(self._name_next_file(admission.ADMISSION_PREFIX), record)
-
-    def record_static_pod(self, name: str) -> None:
-        """Save what the lab changes in a static pod, if it comes from a manifest."""
-        if pod := self.experiment.substitute(name):
-            file = self._name_next_file(admission.STATIC_PREFIX)
-            self.save(file, admission.format_static_pod(pod))
 
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
         """Return the existing pods of these cases, from any namespace."""
@@ -382,10 +330,10 @@ class StageContext:
 
         return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 
-    def apply_objects(self, stage: str, **changes: Any) -> None:
+    def apply_objects(self, stage: StagePods, **changes: Any) -> None:
         """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
-        moves = policies.find_moves(by_name[stage], self.experiment)
-        wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage)]
+        moves = policies.find_moves(stage, self.experiment)
+        wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage.name)]
         if self.applied.keys() != set(wanted):
             # These pods were admitted under other objects.
             self.delete_pods(list(self.list_pods()))
@@ -403,12 +351,11 @@ class StageContext:
             case = self.experiment.cases[name]
             if not case.is_optional:
                 self.kubectl.apply(helper_pods.exempt(manifest))
-            elif rejection := self._create_optional(manifest):
-                rejections.append(f"{case.origin} was not created: {rejection}")
+            elif (response := require_response(self.kubectl.create(manifest, check=False))).exit_status:
+                rejections.append(f"{case.origin} was not created: {format_rejection(response.stderr)}")
             manifests.add(manifest)
         if rejections:
             self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
-        self.policy_substitutions.update(policies.list_substitutions(by_name[stage], self.experiment))
         self.wait_for_policies([name for name, _ in (*stale, *wanted)])
 
     def _delete_objects(self, manifest: str) -> None:
@@ -422,15 +369,11 @@ class StageContext:
         if objects:
             self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
 
-    def _create_optional(self, manifest: str) -> str:
-        """Create an object. Return the reason if the API server rejects it."""
-        response = require_response(self.kubectl.create(manifest, check=False))
-        return admission.format_rejection(response.stderr) if response.exit_status else ""
-
     def wait_for_policies(self, names: Sequence[str]) -> None:
         """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
         for name in names:
-            if any(_configures_admission(obj) for obj in self.experiment.cases[name].objects):
+            groups = [str(obj.get("apiVersion")).lower() for obj in self.experiment.cases[name].objects]
+            if any("admission" in group for group in groups):
                 time.sleep(POLICY_S)
                 return
 
@@ -552,16 +495,6 @@ def _read_running(name: str, pod: JSON) -> RunningPod:
     return RunningPod(name=name, uid=pod["metadata"]["uid"], container_id=status.id)
 
 
-def _configures_admission(obj: Mapping[str, Any]) -> bool:
-    """Return whether an object is of an API group such as ``admissionregistration.k8s.io``."""
-    api_version = str(obj.get("apiVersion"))
-    return "admission" in api_version.lower()
-
-
 def _get_last_object(manifest: str) -> str:
     """Return the pod. The admission check has applied the objects that precede it."""
     return manifest.rpartition("\n---\n")[2]
-
-
-def _get_command(spec: JSON) -> object:
-    return spec["containers"][0].get("command")

@@ -15,8 +15,7 @@ from lab.experiment.substitution.real_rows import VOLUME_STATS
 from lab.kubernetes.client.status import NOT_CREATED, Status
 from lab.manifest.workloads import Workload, get_mapping
 from lab.observe.starvation import LOAD_FILE
-from lab.preparation.masks.masked_output import mask_output
-from lab.preparation.real_images import mask_text
+from lab.preparation.masks.masked_output import mask_output, mask_text
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage

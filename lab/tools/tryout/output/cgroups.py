@@ -10,8 +10,8 @@ from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.turns import count_turns
-from lab.preparation.submission.admission import read_admissions
 from lab.results.reading import Reading
+from lab.stages.common.admissions.records import read_admissions
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console

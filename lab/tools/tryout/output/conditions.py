@@ -11,8 +11,8 @@ from lab.experiment.substitution.table import list_applied
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.owners import select_owner
 from lab.manifest.workloads import Workload
-from lab.preparation.submission.admission import Admission, read_admissions
 from lab.results.reading import Reading
+from lab.stages.common.admissions.records import Admission, read_admissions
 from lab.stages.common.collecting.context import REJECTED_OBJECTS
 from lab.terminal import console
 from lab.tools.tryout.output import substitutions

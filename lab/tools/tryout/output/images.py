@@ -13,9 +13,9 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.starvation import Starvation
 from lab.preparation.real_images import UNREPRESENTATIVE
-from lab.preparation.submission.admission import read_admissions
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
+from lab.stages.common.admissions.records import read_admissions
 from lab.terminal import console
 from lab.tools.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
 from lab.tools.tryout.output.advice import PodAnswer

@@ -14,9 +14,9 @@ from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.preparation.real_images import UNREPRESENTATIVE
-from lab.preparation.submission.admission import read_admissions
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
+from lab.stages.common.admissions.records import read_admissions
 from lab.terminal import console
 from lab.tools.tryout.limits.answers import (
     describe_found,

@@ -11,12 +11,12 @@ from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
-from lab.preparation.submission.admission import Admission, read_admissions
 from lab.results.reading import Reading
 from lab.rules.defaults import read_pod
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
-from lab.stages.kernel import StartFailure, read_failures
+from lab.stages.common.admissions.records import Admission, read_admissions
+from lab.tools.tryout.kernel_stage import StartFailure, read_failures
 from lab.tools.tryout.output import substitutions
 from lab.tools.tryout.output.table import TableLine
 from lab.tools.why import tree

@@ -21,9 +21,9 @@ from lab.report.changes.sides import build_attempt_side
 from lab.report.changes.subjects import NODE, Subject
 from lab.report.diff import compare as diff
 from lab.results.reading import Reading
-from lab.stages.kernel import read_failures
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.pods import POD
+from lab.tools.tryout.kernel_stage import read_failures
 from lab.tools.tryout.output.advice import PodAnswer, describe_answer
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations

@@ -9,10 +9,10 @@ from lab.core.formatting import group_pairs
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.preparation.submission.admission import Admission, read_admissions
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.admissions.quota_records import STUCK, Quota, QuotaNamespace, read_quota_namespaces
+from lab.stages.common.admissions.records import Admission, read_admissions
 from lab.terminal import console
 from lab.tools.pods.scope import cite
 from lab.tools.tryout.namespaces import get_name

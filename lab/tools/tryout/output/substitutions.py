@@ -8,7 +8,7 @@ from lab.core.texts import printable
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.table import list_applied
 from lab.manifest.workloads import Workload
-from lab.preparation.submission.admission import Admission, format_substitutions
+from lab.stages.common.admissions.records import Admission, format_substitutions
 from lab.terminal import console
 from lab.terminal.console import is_verbose
 

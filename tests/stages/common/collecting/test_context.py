@@ -8,10 +8,12 @@ from lab.core.model import CommandError
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment, read_experiment
 from lab.kubernetes.client.responses import Response
+from lab.stages import by_name
 from lab.stages.common.collecting import context
 from lab.stages.common.collecting.context import StageContext
 from tests.conftest import ROOT
 from tests.helpers.captures import load
+from tests.helpers.preparation import build_context
 
 
 def make_cluster(*pods):
@@ -27,14 +29,14 @@ def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     monkeypatch.setattr(context, "POLICY_S", 0)
     cluster = make_cluster()
     experiment = read_experiment(ROOT / "experiments" / "cure")
-    ctx = context.StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
-    ctx.apply_objects("cpu")
+    ctx = build_context(cluster, experiment, Mock())
+    ctx.apply_objects(by_name["cpu"])
     cluster.reset_mock()
     cluster.kubectl.get.return_value["items"].append({"metadata": {"name": "web", "uid": "1"}})
 
-    ctx.apply_objects("cpu")
+    ctx.apply_objects(by_name["cpu"])
     cluster.kubectl.request_deletion.assert_not_called()
-    ctx.apply_objects("steps")
+    ctx.apply_objects(by_name["steps"])
 
     cluster.kubectl.request_deletion.assert_called_once_with("lab", ["web"])
     (call,) = cluster.kubectl.call.call_args_list
@@ -47,7 +49,7 @@ def test_a_pod_of_an_earlier_stage_is_reused_only_with_the_same_load(tmp_path, c
     experiment = assemble_experiment(tmp_path, {"cases": {"b": {}}}, {})
     pod = {"metadata": {"name": "b", "namespace": "lab", "uid": "1"}, "spec": experiment.render_spec("b")}
     cluster = make_cluster(pod)
-    ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+    ctx = build_context(cluster, experiment, Mock())
     ctx.create_pods(["b"], **changes)
     assert cluster.kubectl.request_deletion.called == cluster.kubectl.apply.called == is_replaced
 
@@ -62,7 +64,7 @@ def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
     cluster.kubectl.get.return_value = {"items": []}
     stderr = 'The Pod "web" is invalid: spec.x: Forbidden'
     cluster.kubectl.post.return_value = reject(stderr)
-    ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+    ctx = build_context(cluster, experiment, Mock())
 
     assert ctx.create_pods(["web"]) == {"web": "rejected: spec.x: Forbidden"}
     cluster.kubectl.apply.assert_not_called()
@@ -75,7 +77,7 @@ def test_a_pod_that_only_server_side_apply_rejects_is_created(tmp_path, error, i
     cluster = make_cluster()
     experiment = assemble_experiment(tmp_path, {"cases": {"b": {}}}, {})
     cluster.kubectl.apply.side_effect = CommandError(error)
-    ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+    ctx = build_context(cluster, experiment, Mock())
 
     assert ctx.create_pods(["b"]) == ({} if is_created else {"b": error})
     assert cluster.kubectl.create.called == is_created
@@ -92,7 +94,7 @@ def test_a_pod_records_that_the_node_could_not_run_its_services(tmp_path, has_se
     cluster.has_services = has_services
     cluster.kubectl.post.return_value = reject("The Pod is invalid")
     raw = {}
-    ctx = StageContext(cluster=cluster, experiment=experiment, save=raw.__setitem__, params={}, seed=0, progress=print)
+    ctx = build_context(cluster, experiment, raw.__setitem__)
 
     ctx.create_pods(["web"])
 

@@ -19,6 +19,7 @@ from lab.stages import kernel
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout import renderings, strict
+from lab.tools.tryout.kernel_stage import FAILURES_FILE
 from lab.tools.tryout.output import cgroups, opening, pod_changes
 from lab.tools.tryout.output.measured import MeasuredPod, VersionResult
 from lab.tools.tryout.output.pod_changes import Measured, compare_versions
@@ -46,7 +47,7 @@ def measure(version, *pods, edit=lambda statuses: None, failures=None):
     raw = dict(attempt.raw())
     listing = json.loads(raw["pods.json"])
     edit({pod["metadata"]["name"]: pod["status"] for pod in listing["items"]})
-    raw |= {"pods.json": json.dumps(listing), kernel.FAILURES_FILE: json.dumps(failures or {})}
+    raw |= {"pods.json": json.dumps(listing), FAILURES_FILE: json.dumps(failures or {})}
     fields = {name: getattr(attempt, name) for name in ("cell", "stage", "stamp", "is_reference", "place")}
     reading: Reading = SimpleNamespace(**fields, raw=lambda: raw, observation=kernel.STAGE.parse(raw))
     return Measured(reading=reading, workloads={name: WORKLOADS[name] for name in pods})

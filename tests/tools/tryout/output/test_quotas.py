@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.experiment.substitution.records import read_effects
-from lab.preparation.submission.admission import Admission, read_admissions
+from lab.stages.common.admissions.records import Admission, read_admissions
 from lab.tools.tryout.output import quotas, substitutions
 from lab.tools.tryout.output.substitutions import CGROUP_VALUES, WATCHED_VALUES
 from tests.helpers.quota import Server, make_workload, roll, submit

@@ -1,0 +1,74 @@
+"""The gate for a user's pods: each is judged as it was written, and the first ones of a namespace meet its quotas."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from lab.experiment.model import Experiment
+from lab.experiment.substitution.real_rows import NO_SERVICES, VOLUME_STATS
+from lab.kubernetes.client.responses import list_warnings
+from lab.nodes.host import Completed
+from lab.preparation.submission import admission, quota_trial
+from lab.stages.common.admissions import policies
+from lab.stages.common.admissions.quota_records import QUOTAS_PREFIX
+from lab.stages.common.admissions.records import ADMISSION_PREFIX
+from lab.stages.common.collecting.context import PodGate, StageContext
+from lab.stages.common.pod_use import StagePods
+
+
+class AdmissionGate(PodGate):
+    """The gate of one attempt. ``records`` has each pod's last admission, and is shared by the stages of a node."""
+
+    def __init__(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> None:
+        self._records = records
+        self._policy_substitutions = policies.list_substitutions(stage, experiment)
+        self._numbers = itertools.count(1)
+        self._is_submitting = False
+
+    @contextmanager
+    def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
+        """After the outermost block, record the quotas that its pods were the first to meet, and try their rollouts."""
+        for name in kept:
+            if name in self._records and ctx.experiment.merges_namespaces:
+                self._save(ctx, name, self._records[name])
+        ordered = quota_trial.sort_by_turn(new, ctx.experiment)
+        if self._is_submitting:
+            yield ordered
+            return
+        cases = [ctx.experiment.cases[name] for name in (*new, *kept)]
+        quota_namespaces = quota_trial.find_empty_namespaces(ctx.kubectl, cases)
+        self._is_submitting = True
+        try:
+            yield ordered
+        finally:
+            self._is_submitting = False
+        for quota_namespace in quota_namespaces:
+            record = quota_trial.try_namespace(ctx.kubectl, ctx.experiment, quota_namespace)
+            ctx.save(f"{QUOTAS_PREFIX}{next(self._numbers):03}.json", record)
+
+    def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
+        """Dry-run the original pod and the substituted one. A pod from a template has no original."""
+        pod = ctx.experiment.substitute(name, **changes)
+        if pod is None:
+            return None
+        if ctx.experiment.uses_services and not ctx.cluster.has_services:
+            pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
+        if ctx.params.get(VOLUME_STATS.id):
+            pod = replace(pod, changes={**pod.changes, VOLUME_STATS: []})
+        pod = replace(pod, changes=pod.changes | self._policy_substitutions.get(name, {}))
+        case = ctx.experiment.cases[name]
+        rejection = case.rejections.get(ctx.cluster.cell.version) if case.rejections else None
+        response = admission.check(ctx.kubectl, pod, case, partial(self._save, ctx, name), rejection)
+        for warning in list_warnings(response.stderr):
+            ctx.progress(f"{name}: API server warning: {warning}")
+        return response if response.exit_status else None
+
+    def _save(self, ctx: StageContext, name: str, record: str) -> None:
+        """The warnings beside a verdict derive from this record."""
+        self._records[name] = record
+        ctx.save(f"{ADMISSION_PREFIX}{next(self._numbers):03}.json", record)

@@ -1,0 +1,189 @@
+"""Read what an attempt stored about the admission and the substitutions of its pods."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from lab.core.model import JSON, Raw
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
+from lab.experiment.substitution.records import format_record, read_effects
+from lab.kubernetes.client.responses import list_warnings
+from lab.stages.common.admissions.quota_records import read_quota_namespaces
+from lab.stages.common.admissions.requests import format_rejection
+
+ADMISSION_PREFIX = "admission-"
+STATIC_PREFIX = "static-pod-"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Admission:
+    """The stored dry run of an original pod. ``qos`` is None if it was rejected."""
+
+    qos: str | None
+    warnings: list[str]
+    substitutions: list[str]
+    """The sentences of the release that measured the pod."""
+    effects: dict[str, SubstitutionEffect] = field(default_factory=dict)
+    dropped: list[str] = field(default_factory=list)
+    """The fields that the API server did not store. Releases up to 0.5.0 did not record them."""
+    edited: EditedPod | None = None
+    """None unless the API server accepted both pods."""
+    replicas: JSON | None = None
+    rollout: str = ""
+    """How a rollout fares under the quotas, if the pod is that of a Deployment."""
+    is_rollout_stuck: bool = False
+    owner_rejection: str = ""
+    """Why the API server rejected the workload. The pod of a partial one runs all the same."""
+
+    @property
+    def admitted_pods(self) -> int | None:
+        """How many of the workload's pods were admitted, if a further one was rejected."""
+        return self.replicas["admitted"] if self.replicas and self.replicas["rejection"] else None
+
+    @property
+    def remarks(self) -> list[str]:
+        """What the API server warned about or dropped, and whether the replicas and a rollout fit into the quotas."""
+        lines = [f"API server warning: {text}" for text in self.warnings]
+        if self.owner_rejection and self.qos:
+            lines.append(
+                f"only its pod was tried, as the API server rejects this partial manifest: {self.owner_rejection}"
+            )
+        if self.dropped:
+            fields = ", ".join(self.dropped)
+            lines.append(f"the API server dropped {fields}, as it does with the fields of a feature that is disabled")
+        if self.replicas and (self.replicas["wanted"] > 1 or self.replicas["rejection"]):
+            lines.append(_describe_replicas(self.replicas))
+        if self.rollout and self.qos:
+            lines.append(self.rollout)
+        return lines
+
+
+def _describe_replicas(replicas: JSON) -> str:
+    wanted = replicas["wanted"]
+    admitted = replicas["admitted"]
+    line = f"{admitted} of {wanted} replicas fit"
+    if replicas["rejection"]:
+        return f"{line}: {replicas['rejection']}"
+    if admitted < wanted:
+        return f"{line}; no more were tried"
+    return line
+
+
+def read_admissions(raw: Raw) -> dict[str, Admission]:
+    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no result needs them."""
+    admissions: dict[str, Admission] = {}
+    rollouts: dict[str, str] = {}
+    stuck: list[str] = []
+    for quota_namespace in read_quota_namespaces(raw).values():
+        rollouts |= {pod: result.text for pod, result in quota_namespace.rollouts.items()}
+        stuck += quota_namespace.stuck
+    files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
+    for name in files:
+        with suppress(ValueError, LookupError, TypeError, AttributeError):
+            record = json.loads(raw[name])
+            response = record["original"]
+            # Only the first dry run of a pod creates its replicas.
+            earlier = admissions.get(record["pod"])
+            replicas = earlier.replicas if earlier else None
+            admissions[record["pod"]] = Admission(
+                qos=_read_qos(response),
+                warnings=list_warnings(response["stderr"]),
+                substitutions=list(record["substitutions"]),
+                effects=read_effects(record),
+                dropped=list(record.get("dropped", ())),
+                edited=_read_edited(record),
+                replicas=record.get("replicas", replicas),
+                rollout=rollouts.get(record["pod"], ""),
+                is_rollout_stuck=record["pod"] in stuck,
+                owner_rejection=_read_rejection(record.get("owner")),
+            )
+    return admissions
+
+
+def _read_rejection(response: JSON | None) -> str:
+    return format_rejection(response["stderr"]) if response and response["exit_status"] else ""
+
+
+def _read_qos(response: JSON) -> str | None:
+    if response["exit_status"]:
+        return None
+    qos: str = json.loads(response["stdout"])["status"]["qosClass"]
+    return qos
+
+
+def _read_edited(record: JSON) -> EditedPod | None:
+    specs = {}
+    for key in ("original", "substituted"):
+        response = record.get(key)
+        if not response or response["exit_status"]:
+            return None
+        pod = json.loads(response["stdout"])
+        specs[key] = dict(pod["spec"])
+    return EditedPod(original=specs["original"], substituted=specs["substituted"], effects=read_effects(record))
+
+
+def format_static_pod(pod: Substituted) -> str:
+    """Return the record of a static pod's substitutions. It has no dry run, as the API server does not admit it."""
+    record = {
+        "pod": pod.pod["metadata"]["name"],
+        **format_record(pod),
+        "original": pod.original["spec"],
+        "substituted": pod.pod["spec"],
+    }
+    return json.dumps(record, indent=1) + "\n"
+
+
+def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
+    """Return the accepted and the static pods of an attempt, before and after their substitutions."""
+    pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
+    for name in raw:
+        if name.startswith(STATIC_PREFIX):
+            with suppress(ValueError, LookupError, TypeError, AttributeError):
+                record = json.loads(raw[name])
+                original = dict(record["original"])
+                substituted = dict(record["substituted"])
+                pods[record["pod"]] = EditedPod(
+                    original=original, substituted=substituted, effects=read_effects(record)
+                )
+    return pods
+
+
+def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool = True) -> list[str]:
+    """List the API server's warnings and the substitutions of an attempt."""
+    admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
+    notes = []
+    for name, pod in admissions.items():
+        notes += [f"{name}: {text}" for text in pod.remarks]
+    if not with_substitutions:
+        return notes
+    substitutions = {name: pod.substitutions for name, pod in admissions.items()}
+    for title, lines in _group_by_title(substitutions).items():
+        notes += [f"{title} {line}" for line in lines]
+    return notes
+
+
+def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
+    """Return the substitutions, indented under the pods that they apply to."""
+    output = []
+    for title, lines in _group_by_title(by_pod).items():
+        output.append(title)
+        output += [f"  {line}" for line in lines]
+    return output
+
+
+def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Return the substitutions under a title that names the pods which share them."""
+    pods_by_line: dict[str, list[str]] = {}
+    for name, lines in by_pod.items():
+        for line in lines:
+            pods_by_line.setdefault(line, []).append(name)
+    groups: dict[str, list[str]] = {}
+    for line, names in pods_by_line.items():
+        is_in_all = len(names) > 1 and len(names) == len(by_pod)
+        pods = "all pods" if is_in_all else ", ".join(names)
+        groups.setdefault(f"Substituted in {pods}:", []).append(line)
+    return groups

@@ -1,0 +1,55 @@
+"""The requests about admission that several stages send."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from lab.core.model import JSON
+from lab.kubernetes.client.kubectl import Kubectl, parse_object
+from lab.kubernetes.client.responses import list_reasons
+from lab.nodes.host import Completed, Deadline, wait_until
+from lab.rules.messages import POD_SECURITY_REFUSAL
+
+CompletedT = TypeVar("CompletedT", bound=Completed)
+NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
+
+
+def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
+    """Return the refusal of a pod by the Pod Security labels that a namespace has at the moment, if any.
+
+    The pod's ServiceAccount and policies are in the lab's namespace, so all other answers come from there.
+    """
+    spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
+    path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"
+    moved = move_pod(pod | {"spec": spec}, namespace)
+    response = wait_for_namespace(lambda: kubectl.post(path, moved)).require_verdict()
+    return response if response.exit_status and POD_SECURITY_REFUSAL in response.stderr else None
+
+
+def move_pod(pod: JSON, namespace: str) -> JSON:
+    """Return the pod in another namespace."""
+    return {**pod, "metadata": {**pod["metadata"], "namespace": namespace}}
+
+
+def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:
+    """Repeat a request while every pod is rejected, because the controllers lag behind a new namespace or quota."""
+
+    def probe() -> tuple[CompletedT | None, str]:
+        result = create_pod()
+        if any(text in result.stderr for text in NAMESPACE_NOT_READY):
+            return None, result.stderr
+        return result, result.stderr
+
+    return wait_until("the namespace to accept pods", probe, Deadline.after(60), interval_s=0.3)
+
+
+def format_rejection(text: str) -> str:
+    """Return the reason in kubectl's error output, on one line."""
+    return "; ".join(list_reasons(text))
+
+
+def list_quotas(kubectl: Kubectl, quota_namespace: str) -> list[JSON]:
+    """Return the ResourceQuotas of a namespace."""
+    response = kubectl.raw(f"/api/v1/namespaces/{quota_namespace}/resourcequotas")
+    return list(parse_object(response)["items"])

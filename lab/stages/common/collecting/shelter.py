@@ -1,0 +1,40 @@
+"""Run the helper pods of a stage where the user's policies do not reach them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from msgspec import structs
+
+from lab.core.model import LabError, NodeFault
+from lab.experiment.cases import HELPERS
+from lab.experiment.schema import NAMESPACE
+from lab.manifest.workloads import NAMESPACED_KINDS
+from lab.stages import by_name
+from lab.stages.common.admissions.helper_pods import ADMISSION_KINDS, SHELTER, load_objects
+from lab.stages.common.collecting.context import StageContext
+
+
+@contextmanager
+def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
+    """Yield the context in which a stage creates its helper pods. Delete those that the next stage would not find."""
+    experiment = ctx.experiment
+    kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}
+    helpers = [name for name in by_name[stage].list_used_pods(experiment) if name in HELPERS]
+    exposed = [name for name in helpers if experiment.cases[name].namespace == NAMESPACE]
+    if not exposed or kinds.isdisjoint((*NAMESPACED_KINDS, *ADMISSION_KINDS)):
+        yield ctx
+        return
+    moved = {name: structs.replace(experiment.cases[name], namespace=SHELTER) for name in exposed}
+    sheltered = replace(ctx, experiment=replace(experiment, cases={**experiment.cases, **moved}))
+    try:
+        yield sheltered
+    except NodeFault:
+        raise
+    except LabError:
+        with suppress(LabError):
+            sheltered.delete_cases(list(sheltered.find_pods(exposed)))
+        raise
+    sheltered.delete_cases(list(sheltered.find_pods(exposed)))
