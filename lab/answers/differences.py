@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.answers.documents import Answers, ClusterAnswer, Request, Source
-from lab.answers.outcomes import GONE, PodOutcome, State, list_containers
+from lab.answers.outcomes import GONE, PodOutcome, State
 from lab.answers.paths import ABSENT, PathDifference, compare_paths
 from lab.core.model import JSON
 from lab.rules.messages import STRICT_ERRORS
@@ -246,7 +246,7 @@ def _compare_pods(a: ClusterAnswer, b: ClusterAnswer) -> Iterator[_Rated]:
         yield _compare_outcomes(a.outcome, b.outcome)
     if GONE in (a.outcome, b.outcome):
         return
-    is_steady = has_same_outcome and _is_steady(a.content) and _is_steady(b.content)
+    is_steady = has_same_outcome and a.is_steady and b.is_steady
     for found in compare_paths(a.content, b.content):
         impact = _rate_path(found)
         if impact is not Impact.REPORT:
@@ -270,16 +270,6 @@ def _compare_outcomes(old: PodOutcome, new: PodOutcome) -> _Rated:
     if State.REJECTED in states:
         return _Rated(found, Impact.REJECTION, Timing.NONE, direction, words)
     return _Rated(found, Impact.FAILURE, Timing.RACE, direction, words)
-
-
-def _is_steady(pod: JSON) -> bool:
-    """Return whether a pod is ready, and nothing else has happened to it: no restart, resize or deletion."""
-    status = pod.get("status", {})
-    conditions = {condition["type"]: condition["status"] for condition in status.get("conditions", ())}
-    is_changing = any(kind.startswith(("PodResize", "Disruption")) for kind in conditions)
-    has_restarted = any(container.get("lastState") for container in list_containers(status))
-    is_deleted = "deletionTimestamp" in pod["metadata"]
-    return conditions.get("Ready") == "True" and not (is_changing or has_restarted or is_deleted)
 
 
 def _compare_events(a: JSON, b: JSON) -> Iterator[_Rated]:

@@ -12,10 +12,11 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from lab.answers.noise import remove_node_noise, remove_noise, remove_object_noise
-from lab.answers.outcomes import PodOutcome, read_outcome
+from lab.answers.outcomes import PodOutcome, is_steady, read_outcome
 from lab.claims.judge import MALFORMED
-from lab.core.model import JSON, Raw
+from lab.core.model import JSON, ParseError, Raw
 from lab.kubernetes.client.responses import list_reasons, list_warnings
+from lab.kubernetes.client.status import read_status
 from lab.stages import dry_run
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
@@ -50,6 +51,7 @@ class ClusterAnswer:
     file: str
     outcome: PodOutcome | None = None
     """That of a pod."""
+    is_steady: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +79,7 @@ def read_answers(raw: Raw) -> Answers:
     for file in sorted(raw):
         try:
             found = list(_read_file(file, raw[file], steps))
-        except MALFORMED:
+        except (ParseError, *MALFORMED):
             unreadable.append(file)
             continue
         if (match := _SNAPSHOT.fullmatch(file)) and match["kind"] == "pods":
@@ -128,7 +130,9 @@ def _read_pods(pods: list[JSON], moment: str, file: str) -> Iterator[tuple[Reque
         content = remove_object_noise(pod)
         # The scheduler assigns it. The dry run shows what becomes of one that the pod names itself.
         content.get("spec", {}).pop("nodeName", None)
-        yield request, ClusterAnswer(content, file, read_outcome(pod.get("status", {})))
+        status = read_status(pod)
+        is_deleted = "deletionTimestamp" in pod["metadata"]
+        yield request, ClusterAnswer(content, file, read_outcome(status), is_steady(status) and not is_deleted)
 
 
 def _read_admission(file: str, record: JSON) -> Iterator[tuple[Request, ClusterAnswer]]:

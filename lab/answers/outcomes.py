@@ -6,7 +6,7 @@ import enum
 from typing import NamedTuple
 
 from lab.answers.paths import ABSENT
-from lab.core.model import JSON
+from lab.kubernetes.client.status import ContainerState, ContainerStatus, Status
 from lab.rules.statuses import STARTING
 
 
@@ -38,47 +38,43 @@ class PodOutcome(NamedTuple):
 GONE = PodOutcome(State.DOWN, ABSENT)
 
 
-def read_outcome(status: JSON) -> PodOutcome:
+def read_outcome(status: Status) -> PodOutcome:
     """Return the outcome. The kubelet gives a pod a reason only if it rejects or ends it."""
-    containers = list_containers(status)
-    phase = status.get("phase", "Unknown")
-    words = status.get("message", "")
-    if reason := status.get("reason"):
-        if not containers:
+    phase = status.phase or "Unknown"
+    words = status.message
+    if reason := status.reason:
+        if not status.containers:
             return PodOutcome(State.REJECTED, f"rejected by the kubelet ({reason})", words=words)
         return PodOutcome(State.DOWN, "evicted" if reason == "Evicted" else f"{phase} ({reason})", words=words)
     if phase == "Succeeded":
         return PodOutcome(State.UP, phase)
-    for container in containers:
+    for container in status.containers.values():
         if trouble := _find_trouble(container):
             return PodOutcome(State.DOWN, phase, *trouble)
     if phase == "Running":
-        is_unready = any(
-            entry["type"] == "Ready" and entry["status"] == "False" for entry in status.get("conditions", ())
+        return (
+            PodOutcome(State.UNREADY, phase, "not ready") if status.is_ready is False else PodOutcome(State.UP, phase)
         )
-        return PodOutcome(State.UNREADY, phase, "not ready") if is_unready else PodOutcome(State.UP, phase)
-    messages = [condition.get("message") for condition in status.get("conditions", ())]
+    messages = [condition.message for condition in status.conditions]
     return PodOutcome(State.DOWN, phase, words=next(filter(None, messages), words))
 
 
-def list_containers(status: JSON) -> list[JSON]:
-    """Return the statuses of the init containers and the containers."""
-    return [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
+def is_steady(status: Status) -> bool:
+    """Return whether a pod is ready, and has had no restart, resize or disruption."""
+    is_changing = any(condition.type.startswith(("PodResize", "Disruption")) for condition in status.conditions)
+    has_restarted = any(container.last_state != ContainerState() for container in status.containers.values())
+    return bool(status.is_ready) and not (is_changing or has_restarted)
 
 
-def _find_trouble(container: JSON) -> tuple[str, str] | None:
+def _find_trouble(container: ContainerStatus) -> tuple[str, str] | None:
     """Return what has gone wrong with a container, and the kubelet's message about it."""
-    name = f"container {container['name']}"
-    state = container.get("state", {})
-    if state.get("terminated", {}).get("exitCode"):
-        return _describe_end(f"{name} has ended", state["terminated"])
-    if last := container.get("lastState", {}).get("terminated"):
-        return _describe_end(f"{name} is restarted", last)
-    waiting = state.get("waiting", {})
-    if waiting.get("reason") and waiting["reason"] not in STARTING:
-        return f"{name} waits ({waiting['reason']})", waiting.get("message", "")
+    name = f"container {container.name}"
+    end = container.state.terminated
+    if end and end.written_exit_code:
+        return f"{name} has ended ({end.reason or 'no reason'})", end.message
+    if last := container.last_state.terminated:
+        return f"{name} is restarted ({last.reason or 'no reason'})", last.message
+    waiting = container.state.waiting
+    if waiting and waiting.reason and waiting.reason not in STARTING:
+        return f"{name} waits ({waiting.reason})", waiting.message
     return None
-
-
-def _describe_end(text: str, terminated: JSON) -> tuple[str, str]:
-    return f"{text} ({terminated.get('reason', 'no reason')})", terminated.get("message", "")

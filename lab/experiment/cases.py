@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from msgspec import field
 from msgspec.structs import asdict, replace
@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
 from lab.experiment.schema import NAMESPACE, POD_TEMPLATE, Load, ManifestCase, TemplateCase
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_containers
 
 HELPERS: dict[str, JSON] = {
     "namespace": {"template": "namespace.yaml.j2"},
@@ -82,7 +82,7 @@ class Case(TemplateCase, frozen=True):
     def containers(self) -> list[str]:
         """The names of the containers, followed by the init containers."""
         spec = self.spec or {"containers": [{"name": "main"}]}
-        return [container["name"] for container in list_containers(spec)]
+        return [container["name"] for container in list_containers(spec, init_last=True)]
 
     @property
     def running_containers(self) -> list[str]:
@@ -114,12 +114,6 @@ class Case(TemplateCase, frozen=True):
     def list_loads(self) -> list[Load]:
         """Return the load of every container."""
         return [self.get_load(name) for name in self.containers]
-
-
-def list_containers(spec: Mapping[str, Any]) -> list[JSON]:
-    """Return the containers of a pod spec, followed by its init containers."""
-    init_containers = spec.get("initContainers") or ()
-    return [*spec["containers"], *init_containers]
 
 
 def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:

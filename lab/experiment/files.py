@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
-from lab.experiment.cases import HELPERS, list_containers
+from lab.experiment.cases import HELPERS
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.pods import build_pod, select_metadata
@@ -25,7 +25,7 @@ from lab.manifest.read import (
     is_special_file,
     read,
 )
-from lab.manifest.workloads import Workload, drop_nulls, get_mapping
+from lab.manifest.workloads import Workload, drop_nulls, get_mapping, list_containers
 from lab.manifest.yaml_values import MAX_DEPTH
 from lab.nodes.integrity import compute_checksum
 from lab.rules.validation import find_structure_error
@@ -274,7 +274,7 @@ def _find_workload(item: Item, title: str) -> Workload:
 
 def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:
     errors = list_fatal_errors(spec)
-    for owner in (spec, *list_containers(spec)):
+    for owner in (spec, *list_containers(spec, init_last=True)):
         resources = owner.get("resources")
         if isinstance(resources, dict):
             for key in ("requests", "limits"):

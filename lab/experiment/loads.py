@@ -6,8 +6,8 @@ import posixpath
 from pathlib import PurePosixPath
 
 from lab.core.model import JSON
-from lab.experiment.cases import list_containers
 from lab.experiment.schema import Load
+from lab.manifest.workloads import list_containers
 from lab.rules.cgroups import UNITS
 
 FOREVER_S = 100000000
@@ -108,7 +108,7 @@ def _normalize(path: str) -> PurePosixPath:
 
 
 def _find_container(spec: JSON, name: str) -> JSON:
-    return _index_by_name(list_containers(spec))[name]
+    return _index_by_name(list_containers(spec, init_last=True))[name]
 
 
 def _index_by_name(items: list[JSON]) -> dict[str, JSON]:

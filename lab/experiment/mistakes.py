@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from lab.core.model import ParseError
+from lab.manifest.workloads import list_containers
 from lab.rules.quantities import parse_quantity
 from lab.rules.validation import find_field_errors, find_name_errors, find_validation_errors, is_resource_name
 
@@ -36,8 +37,7 @@ def list_fatal_errors(spec: Mapping[str, Any]) -> list[str]:
 def list_pod_mistakes(spec: Mapping[str, Any]) -> list[str]:
     """List the misspelt fields and invalid quantities of a pod that has no other errors."""
     mistakes = list(find_validation_errors(spec))
-    init_containers = spec.get("initContainers") or ()
-    for owner in (spec, *spec["containers"], *init_containers):
+    for owner in (spec, *list_containers(spec, init_last=True)):
         mistakes += list_invalid_quantities(owner.get("resources"))
     return mistakes
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.manifest.numbers import convert_numerals
-from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_mappings
+from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_containers, list_mappings
 
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX = "apps.kubernetes.io/pod-index"
@@ -118,7 +118,7 @@ def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
         spec["subdomain"] = service
     templates = list_mappings(stateful_set, "volumeClaimTemplates")
     claims = [get_mapping(template, "metadata").get("name") for template in templates]
-    for volume in _list_editable(spec, "volumes"):
+    for volume in list_mappings(spec, "volumes"):
         if volume.get("name") in claims:
             volume["persistentVolumeClaim"] = {"claimName": f"{volume.get('name')}-{name}"}
     for reference in _find_name_references(spec):
@@ -138,7 +138,7 @@ def _add_job(pod: JSON, job_name: str, job: Object) -> None:
         _update(metadata, "annotations", {INDEX_FAILURES: "0"})
     spec = pod["spec"]
     spec["hostname"] = f"{job_name}-0"
-    for container in _list_containers(spec):
+    for container in list_containers(spec):
         _add_index_variable(container)
     for reference in _find_name_references(spec):
         _update(metadata, "annotations", {GENERATED_NAME: f"{job_name[:55]}-0-{RANDOM_SUFFIX}"})
@@ -153,7 +153,7 @@ def _add_tolerations(spec: JSON) -> None:
     taints = DAEMON_TAINTS | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
     for name, effect in taints.items():
         added = {"key": f"node.kubernetes.io/{name}", "operator": "Exists", "effect": effect}
-        for written in _list_editable(spec, "tolerations"):
+        for written in list_mappings(spec, "tolerations"):
             if added.items() <= written.items() and not written.get("value"):
                 written.pop("tolerationSeconds", None)
                 break
@@ -181,14 +181,6 @@ def _find_name_references(value: Any) -> list[JSON]:
         for child in value:
             references += _find_name_references(child)
     return references
-
-
-def _list_containers(spec: JSON) -> list[JSON]:
-    return _list_editable(spec, "initContainers") + _list_editable(spec, "containers")
-
-
-def _list_editable(owner: JSON, key: str) -> list[JSON]:
-    return [entry for entry in list_mappings(owner, key) if isinstance(entry, dict)]
 
 
 def _update(metadata: JSON, key: str, values: dict[str, str]) -> None:

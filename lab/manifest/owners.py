@@ -4,7 +4,7 @@ import json
 
 from lab.core.model import JSON
 from lab.manifest.numbers import convert_numerals
-from lab.manifest.workloads import Object, Workload, drop_nulls, get_group, get_mapping, list_mappings
+from lab.manifest.workloads import Object, Workload, drop_nulls, get_group, get_mapping, list_containers
 
 _GROUPS = ("", "apps", "batch", "extensions")
 """Those of Kubernetes itself. The lab's API server has no custom resources."""
@@ -49,8 +49,7 @@ def is_partial(owner: Object) -> bool:
         return True
     spec = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
     pod = get_mapping(get_mapping(spec, "template"), "spec")
-    containers = list_mappings(pod, "initContainers") + list_mappings(pod, "containers")
-    return not all(container.get("image") for container in containers)
+    return not all(container.get("image") for container in list_containers(pod))
 
 
 def is_workload_resource(resource: str, own_kind: str = "Pod") -> bool:

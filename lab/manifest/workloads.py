@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from lab.core.model import JSON
 from lab.manifest.numbers import read_integer
 from lab.manifest.read import Item, KeyPath
 
@@ -203,12 +204,18 @@ def get_name(obj: Object) -> str:
     return str(name) if isinstance(name, str | int) else ""
 
 
-def list_mappings(value: Object, key: str) -> list[Object]:
+def list_mappings(value: Object, key: str) -> list[JSON]:
     """Return the mappings in ``value[key]`` if it is a list."""
     entries = value.get(key)
     if not isinstance(entries, list):
         return []
     return [entry for entry in entries if isinstance(entry, dict)]
+
+
+def list_containers(spec: Object, *, init_last: bool = False) -> list[JSON]:
+    """Return the init containers and the containers of a pod spec, by default in the order in which they start."""
+    keys = ("containers", "initContainers") if init_last else ("initContainers", "containers")
+    return [container for key in keys for container in list_mappings(spec, key)]
 
 
 def get_controller(obj: Object) -> Object | None:

@@ -11,7 +11,7 @@ from fractions import Fraction
 
 from lab.core.model import ParseError, Raw
 from lab.kubernetes.node_facts import KERNEL_LACKS, split_sections
-from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
 from lab.rules.quantities import parse_quantity
 
 UNSUPPORTED_CALLS = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
@@ -59,7 +59,7 @@ class Engine:
         if not self.ignores_sub_paths:
             return []
         with_sub_path = set()
-        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+        for container in list_containers(spec):
             mounts = list_mappings(container, "volumeMounts")
             with_sub_path |= {mount["name"] for mount in mounts if mount.get("subPath") or mount.get("subPathExpr")}
         volumes = [volume["name"] for volume in list_mappings(spec, "volumes") if "image" in volume]
@@ -95,9 +95,7 @@ class Engine:
 def _find_small_cpu_limit(spec: Object) -> str:
     """Return the lowest CPU limit of a pod and its containers, if it is small."""
     limits = {}
-    containers = list_mappings(spec, "containers")
-    init_containers = list_mappings(spec, "initContainers")
-    for owner in (spec, *containers, *init_containers):
+    for owner in (spec, *list_containers(spec, init_last=True)):
         resources = get_mapping(owner, "resources")
         limit = get_mapping(resources, "limits").get("cpu")
         with suppress(ParseError):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from lab.core.model import JSON
-from lab.manifest.workloads import Object, list_mappings
+from lab.manifest.workloads import Object, list_containers
 from lab.rules import messages
 
 _CONTAINER_PATH = re.compile(r"spec\.\w*[cC]ontainers\{(.*)\}")
@@ -109,8 +109,7 @@ def attribute_failures(events: Iterable[ApiEvent], specs: Mapping[str, Object]) 
     for event in events:
         if event.is_combined and event.failed_probe and event.uid in specs:
             spec = specs[event.uid]
-            containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
-            names = [item["name"] for item in containers if item.get(f"{event.failed_probe}Probe")]
+            names = [item["name"] for item in list_containers(spec) if item.get(f"{event.failed_probe}Probe")]
             event = replace(event, container=names[0] if len(names) == 1 else "")
         attributed.append(event)
     return attributed

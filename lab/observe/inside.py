@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.formatting import MIB
+from lab.manifest.workloads import list_containers, list_mappings
 from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
@@ -37,7 +38,7 @@ class Inside:
 def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
     """Return the names of the emptyDirs with ``medium: Memory``."""
     names = []
-    for volume in _list_mappings(spec, "volumes"):
+    for volume in list_mappings(spec, "volumes"):
         if _get(volume.get("emptyDir"), "medium") == "Memory":
             names.append(str(volume.get("name")))
     return names
@@ -45,13 +46,13 @@ def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
 
 def list_variables(spec: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the names of the ``resourceFieldRef`` variables by container."""
-    containers = _list_mappings(spec, "containers", "initContainers")
+    containers = list_containers(spec, init_last=True)
     return {container["name"]: _list_resource_variables(container) for container in containers}
 
 
 def _list_resource_variables(container: Mapping[str, Any]) -> list[str]:
     names = []
-    for variable in _list_mappings(container, "env"):
+    for variable in list_mappings(container, "env"):
         if _get(variable.get("valueFrom"), "resourceFieldRef"):
             names.append(str(variable.get("name")))
     return names
@@ -59,7 +60,7 @@ def _list_resource_variables(container: Mapping[str, Any]) -> list[str]:
 
 def list_writers(spec: Mapping[str, Any]) -> list[str]:
     """Return the names of the containers whose load writes."""
-    containers = _list_mappings(spec, "containers", "initContainers")
+    containers = list_containers(spec, init_last=True)
     return [container["name"] for container in containers if "lab-write" in str(container.get("command"))]
 
 
@@ -70,15 +71,6 @@ def has_values(spec: Mapping[str, Any]) -> bool:
 
 def _get(owner: Any, key: str) -> Any:
     return owner.get(key) if isinstance(owner, dict) else None
-
-
-def _list_mappings(owner: Mapping[str, Any], *keys: str) -> list[dict[str, Any]]:
-    mappings = []
-    for key in keys:
-        items = owner.get(key)
-        if isinstance(items, list):
-            mappings += [item for item in items if isinstance(item, dict)]
-    return mappings
 
 
 def parse_inside(text: str | None, file: str = INSIDE_FILE) -> list[Record]:

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers
 from lab.observe.raw_lines import JsonFile, RawLine
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
@@ -106,8 +106,7 @@ def find_critical_pods(text: str) -> set[str]:
 
 def has_readiness_probes(spec: Mapping[str, Any]) -> bool:
     """Return whether a readiness or startup probe decides when a pod is ready."""
-    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
-    return any(container.get("readinessProbe") or container.get("startupProbe") for container in containers)
+    return any(container.get("readinessProbe") or container.get("startupProbe") for container in list_containers(spec))
 
 
 def _parse_pod(item: JSON, position: int, file: JsonFile, counts_as_written: bool) -> ListedPod:

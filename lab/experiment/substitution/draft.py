@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import JSON
-from lab.experiment.cases import Case, list_containers
+from lab.experiment.cases import Case
 from lab.experiment.substitution.decisions import Decision
 from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 
 BUILT_IN_OBJECTS = (
     ("ServiceAccount", "default"),
@@ -43,7 +43,7 @@ class Draft:
     @property
     def containers(self) -> list[JSON]:
         """The containers and init containers."""
-        return [*self.spec["containers"], *self.spec.get("initContainers", ())]
+        return list_containers(self.spec, init_last=True)
 
     def exists(self, kind: str, name: str) -> bool:
         """Return whether the cluster will have this object."""
@@ -147,7 +147,7 @@ class Substituted:
     @property
     def effects(self) -> dict[str, SubstitutionEffect]:
         """The effect of every substitution that was made, by its ID."""
-        everyone = [str(container.get("name")) for container in list_containers(self.pod["spec"])]
+        everyone = [str(container.get("name")) for container in list_containers(self.pod["spec"], init_last=True)]
         effects = {}
         for row, names in self.changes.items():
             containers = self.noticed_by.get(row, everyone)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from lab.core.model import JSON
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
-from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
 
 IMAGE = "lab.local/busybox:1"
 _PLACEHOLDER = re.compile(r"(.|any|app|image|none|placeholder|unused)(:.*)?")
@@ -52,7 +52,7 @@ class EditedPod:
         """Return the containers that can delay the start of this one: earlier init containers and postStart hooks."""
         init_containers = list_mappings(self.original, "initContainers")
         names: list[str] = []
-        for container in init_containers + list_mappings(self.original, "containers"):
+        for container in list_containers(self.original):
             if container.get("name") == name:
                 return names
             if container in init_containers or get_mapping(container, "lifecycle").get("postStart"):
@@ -62,7 +62,7 @@ class EditedPod:
     @property
     def containers(self) -> list[Object]:
         """The containers and init containers as they were written."""
-        return _list_containers(self.original)
+        return list_containers(self.original, init_last=True)
 
     @property
     def has_load(self) -> bool:
@@ -107,10 +107,6 @@ class EditedPod:
 
 def _is_real_image(image: str) -> bool:
     return image != IMAGE and not _PLACEHOLDER.fullmatch(image) and not _RESERVED_REGISTRY.match(image)
-
-
-def _list_containers(spec: JSON) -> list[Object]:
-    return list_mappings(spec, "containers") + list_mappings(spec, "initContainers")
 
 
 def _keep(spec: JSON, name: str) -> JSON:

@@ -9,7 +9,7 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.model import Experiment
 from lab.experiment.templates import TEMPLATES
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 
 CAPABILITIES = {
     # The Baseline Pod Security Standard.
@@ -89,10 +89,10 @@ def find_node_access(spec: JSON) -> Iterator[str]:
     for key in ("hostNetwork", "hostPID", "hostIPC"):
         if spec.get(key):
             yield key
-    for volume in _get_list(spec, "volumes"):
-        if isinstance(volume, dict) and volume.get("hostPath") is not None:
+    for volume in list_mappings(spec, "volumes"):
+        if volume.get("hostPath") is not None:
             yield f"hostPath volume {volume.get('name')}"
-    for container in _get_list(spec, "containers") + _get_list(spec, "initContainers"):
+    for container in list_containers(spec, init_last=True):
         yield from _find_privileges(get_mapping(container, "securityContext"))
         yield from _find_handler_hosts(container)
 
@@ -102,8 +102,10 @@ def _find_privileges(context: Mapping[str, Any]) -> Iterator[str]:
         yield "privileged"
     if context.get("procMount") == "Unmasked":
         yield "procMount"
-    capabilities = get_mapping(context, "capabilities")
-    for capability in _get_list(capabilities, "add"):
+    added = get_mapping(context, "capabilities").get("add")
+    if not isinstance(added, list):
+        return
+    for capability in added:
         name = str(capability).upper().removeprefix("CAP_")
         if name not in CAPABILITIES:
             yield f"capability {capability}"
@@ -121,8 +123,3 @@ def _find_handler_hosts(container: JSON) -> Iterator[str]:
         for action in ("httpGet", "tcpSocket"):
             if get_mapping(handler, action).get("host"):
                 yield f"{key}.{action}.host"
-
-
-def _get_list(owner: Mapping[str, Any], key: str) -> list[Any]:
-    value = owner.get(key)
-    return value if isinstance(value, list) else []

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.model import Experiment
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.preparation.images.reference import Reference
 
 BUILT_IN = Reference("lab.local/busybox", "1")
@@ -37,8 +37,7 @@ def list_sources(experiment: Experiment) -> dict[Reference, Path | None]:
 
 
 def _list_names(spec: JSON) -> Iterator[str]:
-    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
-    names = [container.get("image") for container in containers]
+    names = [container.get("image") for container in list_containers(spec)]
     names += [get_mapping(volume, "image").get("reference") for volume in list_mappings(spec, "volumes")]
     for name in names:
         # The API server reports a container or volume without an image.

@@ -15,6 +15,7 @@ from lab.kubernetes.client.kubectl import Kubectl, parse_object, require_respons
 from lab.kubernetes.client.responses import WARNING_PREFIX
 from lab.manifest.controllers import add_revision, build_claims
 from lab.manifest.owners import is_job
+from lab.manifest.workloads import list_containers
 from lab.nodes.host import Completed
 from lab.preparation.submission.dropped_fields import list_dropped
 from lab.preparation.submission.quota_usage import end_pods, read_usage
@@ -180,8 +181,7 @@ def _extract_resources(pod: JSON) -> JSON:
         "overhead": spec.get("overhead"),
         "priority": spec.get("priority"),
     }
-    owners = [spec, *spec["containers"], *spec.get("initContainers", ())]
-    for owner in owners:
+    for owner in (spec, *list_containers(spec, init_last=True)):
         name = owner.get("name", "the pod")
         resources = owner.get("resources", {})
         for kind in ("requests", "limits"):

@@ -16,7 +16,7 @@ from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.client.status import ContainerStatus, read_status
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.observe.pods import has_readiness_probes
 from lab.results.identity import hog_targets, recorded, surroundings
 from lab.results.store import Attempt
@@ -109,7 +109,7 @@ def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
         return False
     for name in experiment.pods:
         spec = experiment.render_spec(name)
-        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+        for container in list_containers(spec):
             if get_mapping(container, "lifecycle").get("postStart"):
                 return True
     return False
@@ -185,7 +185,7 @@ def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
         return False
     for pod in list_mappings(recorded.read_json(attempt, "raw/1-pods-before.json"), "items"):
         spec = get_mapping(pod, "spec")
-        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+        for container in list_containers(spec):
             command = " ".join(container.get("command", ()))
             if any(load in command for load in FILE_LOADS):
                 return True

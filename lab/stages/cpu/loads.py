@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import JSON
-from lab.experiment.cases import HELPERS, list_containers
+from lab.experiment.cases import HELPERS
 from lab.experiment.loads import SPIN
 from lab.experiment.model import Experiment
 from lab.experiment.schema import Load, to_tuple
+from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"

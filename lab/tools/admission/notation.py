@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
+from lab.manifest.workloads import list_containers
 from lab.rules.defaults import HUGE_PAGES, PodResources, Requirements, list_limit_range_items, parse_resource_list
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR, iter_containers
 
@@ -47,8 +48,7 @@ class Notation:
 
 def iter_written(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
     """Yield the unparsed ``resources`` of a well-formed pod spec and of its containers."""
-    init_containers = spec.get("initContainers") or ()
-    for owner in (spec, *init_containers, *spec["containers"]):
+    for owner in (spec, *list_containers(spec)):
         yield owner.get("resources") or {}
 
 

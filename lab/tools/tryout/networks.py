@@ -9,7 +9,7 @@ from msgspec import structs
 from lab.core.model import JSON
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import KUBELET_PORT
-from lab.manifest.workloads import list_mappings
+from lab.manifest.workloads import list_containers, list_mappings
 
 NODE_PORTS = ("22/TCP", "10248/TCP", f"{KUBELET_PORT}/TCP")
 """Those of sshd and the kubelet. A host port would redirect the lab's own connections to the pod."""
@@ -34,7 +34,7 @@ def keep_networks(experiment: Experiment, *, is_kept: bool) -> Experiment:
 def _list_host_ports(spec: JSON) -> list[str]:
     key = "containerPort" if spec.get("hostNetwork") else "hostPort"
     ports = []
-    for container in list_mappings(spec, "containers") + list_mappings(spec, "initContainers"):
+    for container in list_containers(spec, init_last=True):
         for port in list_mappings(container, "ports"):
             if port.get(key):
                 protocol = port.get("protocol") or "TCP"

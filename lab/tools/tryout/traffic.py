@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from lab.manifest.workloads import Object, list_mappings
+from lab.manifest.workloads import Object, list_containers
 from lab.observe.events import Probe
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.workloads.watch.probes import read_schedule
@@ -78,7 +78,7 @@ def is_idle(traffic: Traffic, spec: Object, *, life_s: float, start_s: float) ->
         return True
     connections = float(EXTRA_RUNS)
     received_bytes = float(BACKGROUND_BYTES)
-    for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+    for container in list_containers(spec):
         for probe in Probe:
             schedule = read_schedule(container, probe)
             if schedule is None:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
-from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
 from lab.rules.messages import LOW_ON_RESOURCE
 from lab.rules.statuses import (
     LOST,
@@ -144,8 +144,7 @@ def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
 
 def _read_unready_containers(pod: Object, status: Object) -> Iterator[Incident]:
     spec = get_mapping(pod, "spec")
-    containers = [*list_mappings(spec, "containers"), *list_mappings(spec, "initContainers")]
-    by_name = {str(container.get("name")): container for container in containers}
+    by_name = {str(container.get("name")): container for container in list_containers(spec, init_last=True)}
     initialized = _get_condition(status, "Initialized")
     for entry in (*list_mappings(status, "initContainerStatuses"), *list_mappings(status, "containerStatuses")):
         if entry.get("ready") is not False or "running" not in get_mapping(entry, "state"):

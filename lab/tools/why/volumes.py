@@ -14,7 +14,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from lab.core.model import ParseError
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.rules.cgroups import BURSTABLE
 from lab.rules.defaults import PodResources, aggregate, parse_resource_list
 from lab.rules.expected import iter_containers
@@ -94,7 +94,7 @@ def _describe_memory_bound(
 def _list_writers(spec: Mapping[str, Any], volume: str) -> list[str]:
     """Return the names of the containers that can write to a volume."""
     writers = []
-    for container in (*list_mappings(spec, "initContainers"), *list_mappings(spec, "containers")):
+    for container in list_containers(spec):
         mounts = list_mappings(container, "volumeMounts")
         writable = [mount for mount in mounts if not mount.get("readOnly")]
         if any(str(mount.get("name")) == volume for mount in writable):

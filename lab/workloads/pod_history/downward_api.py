@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.rules.defaults import PodResources
 from lab.rules.expected import iter_containers
 
@@ -29,7 +29,7 @@ def find_node_sized_variables(spec: Mapping[str, Any], pod: PodResources) -> Ite
     """Yield a warning for each container that has such variables. ``pod`` includes the defaults of LimitRanges."""
     limits = {name: resources.limits for name, _, resources in iter_containers(spec, pod)}
     pod_limits = pod.block.limits if pod.block else {}
-    for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
+    for container in list_containers(spec):
         name = str(container.get("name"))
         variables = []
         for variable in list_limit_variables(container):

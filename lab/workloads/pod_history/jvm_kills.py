@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Iterable
 
-from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.manifest.workloads import Object, get_mapping, list_containers
 from lab.observe.engine import Engine
 from lab.workloads.pod_history.timeline import Event
 
@@ -21,7 +21,7 @@ def explain_jvm_kills(engine: Engine, spec: Object, events: Iterable[Event]) -> 
         return []
     killed = {event.container for event in events if event.process == "java"}
     sentences = []
-    for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+    for container in list_containers(spec):
         is_limited = _has_memory_limit(container) or _has_memory_limit(spec)
         if container["name"] in killed and is_limited and not _FIXED_HEAP.search(json.dumps(container)):
             sentences.append(

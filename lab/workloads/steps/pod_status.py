@@ -11,7 +11,7 @@ from typing import Any
 
 from lab.claims.api_objects import ApiObject, ApiShape
 from lab.core.partial_text import TextReader
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers
 from lab.observe.pods import ListedPod
 from lab.stages.common.values.declarations import Each, Shape
 
@@ -48,7 +48,7 @@ def view_status(pod: ListedPod, reader: TextReader) -> ApiObject | None:
 def _list_resource_names(spec: Mapping[str, Any]) -> set[str]:
     """Any name with a slash is a valid extended resource, so only the spec can tell that one is spelled correctly."""
     names: set[str] = set()
-    for owner in (spec, *list_mappings(spec, "initContainers"), *list_mappings(spec, "containers")):
+    for owner in (spec, *list_containers(spec)):
         resources = get_mapping(owner, "resources")
         names.update(get_mapping(resources, "requests"), get_mapping(resources, "limits"))
     return names

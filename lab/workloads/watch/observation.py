@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from lab.core.partial_text import UnknownPart
 from lab.kubernetes.client.status import Status
-from lab.manifest.workloads import Object, list_mappings
+from lab.manifest.workloads import Object, list_containers, list_mappings
 from lab.observe.events import Hook, Probe
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation
@@ -189,8 +189,7 @@ class WatchedPod:
 
     def get_container_spec(self, name: str) -> Object:
         """Return the spec of one of its containers or init containers."""
-        containers = list_mappings(self.spec, "initContainers") + list_mappings(self.spec, "containers")
-        return next((container for container in containers if container["name"] == name), {})
+        return next((container for container in list_containers(self.spec) if container["name"] == name), {})
 
     def list_closed_ports(self, name: str) -> list[int]:
         """Return the ports of a container's failed probes on which the pod never listened, if it did on others."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from lab.core.model import JSON
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
 from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS
 from lab.rules.quantities import parse_memory_bytes
@@ -142,8 +142,9 @@ def find_running_hook(pod: JSON, events: Sequence[ApiEvent]) -> str:
 
 def _list_hooked(pod: JSON) -> list[str]:
     spec = pod.get("spec", {})
-    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
-    return [container["name"] for container in containers if "postStart" in get_mapping(container, "lifecycle")]
+    return [
+        container["name"] for container in list_containers(spec) if "postStart" in get_mapping(container, "lifecycle")
+    ]
 
 
 def describe_hook(container: str) -> str:

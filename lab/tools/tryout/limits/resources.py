@@ -8,6 +8,7 @@ from collections.abc import Mapping
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON
+from lab.manifest.workloads import list_containers
 from lab.rules.quantities import parse_memory_bytes
 from lab.tools.tryout.limits.trials import Target, read_limit_mib, read_mib
 from lab.tools.tryout.rounds import POD_LEVEL, Round
@@ -73,9 +74,7 @@ def apply_changes(spec: JSON, changes: Mapping[str, Mapping[str, str]]) -> JSON:
     """Return a copy of a pod spec with the changes of :func:`list_changes`."""
     changed = dict(copy.deepcopy(spec))
     owners = {POD_LEVEL: changed}
-    for key in ("initContainers", "containers"):
-        for container in changed.get(key) or ():
-            owners[container["name"]] = container
+    owners |= {container["name"]: container for container in list_containers(changed)}
     for name, change in changes.items():
         owners[name]["resources"] = merge_memory(owners[name].get("resources"), change)
     return changed

@@ -12,7 +12,7 @@ from lab.core.formatting import count
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
-from lab.manifest.workloads import Workload
+from lab.manifest.workloads import Workload, list_containers
 from lab.preparation.real_images import UNREPRESENTATIVE
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
@@ -211,8 +211,7 @@ def _show_yaml(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]
     """Print the whole ``resources`` of what changes, so that pasting them loses no other value."""
     containers = search.rounds[0].pods[pod].containers
     written = {POD_LEVEL: workload.spec}
-    for key in ("initContainers", "containers"):
-        written |= {container["name"]: container for container in workload.spec.get(key) or ()}
+    written |= {container["name"]: container for container in list_containers(workload.spec)}
     spec: JSON = {}
     for name, change in changes.items():
         resources = merge_memory(written[name].get("resources"), change)
