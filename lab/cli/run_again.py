@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from lab.cli.installed import format_program
 from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
+from lab.core.run_arguments import list_arguments
 from lab.nodes import find_provider
 from lab.report.omissions import MESSAGE_COLUMNS
-from lab.report.reruns import Rerun, format_option, plan_missing
+from lab.report.reruns import Rerun, plan_missing
 from lab.results.choice import get_facts
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
@@ -54,7 +56,7 @@ def advise(grid: ResultGrid[Reading], flags: Flags, run: FinishedRun | None) -> 
         provider = find_provider(rerun.provider)
         if provider.is_rented:
             lines.append(_RENTS.format(nodes=provider.title.lower()))
-        lines += [_state_purpose(grid), format_rerun(rerun, flags, run, "--missing")]
+        lines += [_state_purpose(grid), format_rerun(rerun, flags, run, missing=True)]
     return lines
 
 
@@ -66,20 +68,15 @@ def _state_purpose(grid: ResultGrid[Reading]) -> str:
     return "To give all versions the same inputs, run:"
 
 
-def format_rerun(rerun: Rerun, flags: Flags, run: FinishedRun | None, *words: str) -> str:
+def format_rerun(rerun: Rerun, flags: Flags, run: FinishedRun | None, *, missing: bool = False) -> str:
     """Return a command with what a report must not have: the user's paths and addresses."""
-    kept = Flags(results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
+    kept = Flags(missing=missing, results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
     options = None
     if run and run.had_kind_of(rerun):
         kept = replace(kept, dask=flags.dask, parallel=flags.parallel)
         options = run.nodes.given
     folder = [str(flags.folder)] if flags.folder else []
-    return _fold_command(["run", *folder, *rerun.list_arguments(*words, *_list_flags(kept), options=options)])
-
-
-def narrow(flags: Flags, stages: Sequence[str]) -> Flags:
-    """Return the flags for only these stages. Their JUnit file would replace one with the failures of the others."""
-    return replace(flags, stages=[",".join(stages)], junit=None)
+    return _fold_command(["run", *folder, *rerun.list_arguments(options, **_select_given(kept))])
 
 
 def format_command(arguments: Sequence[str]) -> str:
@@ -87,25 +84,17 @@ def format_command(arguments: Sequence[str]) -> str:
     return f"  {format_program()} {shlex.join(arguments)}"
 
 
-def list_arguments(flags: Flags, nodes: NodeFlags, provider: str) -> list[str]:
-    """Return the arguments of a run. They name the provider, because a token in the environment changes the default."""
-    arguments = ["run", str(flags.folder)] if flags.folder else ["run"]
-    arguments += _list_flags(flags)
-    for name, value in {"provider": provider, **nodes.given}.items():
-        arguments += format_option(name, value)
-    return arguments
+def format_run(flags: Flags, nodes: NodeFlags, provider: str) -> str:
+    """Return the command of a run. It names the provider, because a token in the environment changes the default."""
+    return format_command(["run", *list_arguments({**_select_given(flags), "provider": provider, **nodes.given})])
 
 
-def _list_flags(flags: Flags) -> list[str]:
+def _select_given(flags: Flags) -> dict[str, Any]:
     from_environment = os.environ.get("LAB_ARTIFACTS")
     if from_environment and flags.artifacts == Path(from_environment):
         flags = replace(flags, artifacts=None)
-    arguments = []
-    for field in fields(Flags):
-        value = getattr(flags, field.name)
-        if field.name != "folder" and value != field.default:
-            arguments += format_option(field.name, value)
-    return arguments
+    defaults = asdict(Flags())
+    return {name: value for name, value in asdict(flags).items() if value != defaults[name]}
 
 
 def _fold_command(arguments: Sequence[str]) -> str:

@@ -37,6 +37,11 @@ class Child(Generic[T]):
             # Spawning would start this helper, and that unblocks the signals.
             resource_tracker.ensure_running()
 
+    @property
+    def sentinel(self) -> int:
+        """A file descriptor that becomes readable when the process has ended."""
+        return self.process.sentinel
+
     def start(self) -> None:
         """Start the process. Call this inside the ``try`` block whose cleanup stops it."""
         with defer_signals(), self._sender:

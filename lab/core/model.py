@@ -228,14 +228,6 @@ class Cell:
         return tuple(sorted(map(str, self.gates)))
 
     @property
-    def flags(self) -> list[str]:
-        """The `lab run` flags that select this cell."""
-        flags = ["--distro", self.distro, "--versions", self.version]
-        for gate in self.gates:
-            flags += ["--gate", str(gate)]
-        return flags
-
-    @property
     def leg(self) -> str:
         """The value of ``--gate-leg`` that selects this cell, if it has changes."""
         return f"{self.version}:{','.join(self.changes)}"

@@ -7,9 +7,12 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
+from lab.core.children import Child
 from lab.core.formatting import count
 from lab.core.model import (
     EXIT_FALSIFIED,
@@ -18,14 +21,16 @@ from lab.core.model import (
     EXIT_OK,
     EXIT_RESULTS,
     EXIT_UNKNOWN,
+    Interrupted,
     combine_exit_codes,
 )
+from lab.core.run_arguments import list_arguments
+from lab.core.scheduler import Scheduler
 from lab.core.signals import interrupt_on_signal
 from lab.release_check.jobs import Job, name_experiment
 from lab.terminal import console
 
 LOGS = Path("build/experiments")
-POLL_S = 0.5
 SILENCE_S = 60
 """After so long without a line, each running job shows the last line of its log."""
 LAB = (sys.executable, "-m", "lab")
@@ -60,23 +65,23 @@ class JobRunner:
 
     def __init__(self) -> None:
         self.exit_codes: dict[str, list[int]] = {}
-        self._waiting: list[_Task] = []
-        self._running: dict[subprocess.Popen[bytes], _Task] = {}
-        self._last_line_s = 0.0
+        self._scheduler = Scheduler(self._create_process, lambda task: task.parallel)
 
     def add(self, jobs: Sequence[Job]) -> None:
         """Queue jobs that are unfinished."""
-        tasks = [*self._waiting, *map(_Task.plan, jobs)]
+        tasks = [*self._scheduler.waiting, *map(_Task.plan, jobs)]
         # The bundled experiment comes first. Short jobs come last, so that no long one ends up running alone.
-        self._waiting = sorted(tasks, key=lambda task: (bool(task.job.folder.name), task.parallel, -task.expected_s))
+        self._scheduler.waiting = sorted(
+            tasks, key=lambda task: (bool(task.job.folder.name), task.parallel, -task.expected_s)
+        )
 
     def describe_rest(self) -> str:
         """Return the number of unfinished jobs and their expected duration."""
         now_s = time.monotonic()
-        seconds = sum(task.expected_s / task.parallel for task in self._waiting)
-        for task in self._running.values():
+        seconds = sum(task.expected_s / task.parallel for task in self._scheduler.waiting)
+        for task in self._scheduler.running.values():
             seconds += max(0.0, task.started_s + task.expected_s - now_s) / task.parallel
-        jobs = len(self._waiting) + len(self._running)
+        jobs = len(self._scheduler.waiting) + len(self._scheduler.running)
         return (
             f"{count(jobs, 'run')} to go, roughly {max(1, round(seconds / 60))} min"
             if jobs
@@ -86,69 +91,58 @@ class JobRunner:
     def run(self) -> None:
         """Run them all, whatever each one exits with. A signal stops those that are running, and raises Interrupted."""
         LOGS.mkdir(parents=True, exist_ok=True)
+        running = self._scheduler.running
         with interrupt_on_signal():
             try:
-                while self._waiting or self._running:
-                    self._start_next()
-                    time.sleep(POLL_S)
-                    self._collect_finished()
-                    self._break_silence()
+                while self._scheduler.waiting or running:
+                    ended = self._scheduler.advance(SILENCE_S)
+                    for process in ended:
+                        self._record_exit(running.pop(process), process.join())
+                    if not ended:
+                        for task in running.values():
+                            console.say(f"{name_experiment(task.job.folder)}: {read_last_line(task.job)}")
             finally:
-                self._stop()
+                if running:
+                    console.say(f"deleting {count(len(running), 'node')}")
+                for task, code in self._scheduler.stop():
+                    if code not in (None, EXIT_OK, EXIT_INTERRUPTED, -signal.SIGTERM):
+                        console.say(f"{task.job.title}: {_describe_exit(code)}; see {locate_log(task.job)}")
 
-    def _start_next(self) -> None:
-        if not self._waiting:
-            return
-        tasks = [*self._running.values(), self._waiting[0]]
-        if len(tasks) > min(task.parallel for task in tasks):
-            return
-        for task in tasks:
-            task.has_shared_machine |= len(tasks) > 1
-        task = self._waiting.pop(0)
+    def _create_process(self, task: _Task) -> Child[int]:
+        for other in self._scheduler.running.values():
+            other.has_shared_machine = True
+            task.has_shared_machine = True
         job = task.job
-        stages = ",".join(stage.name for stage in job.plan_rest().stages)
-        command = [*LAB, "run", str(job.folder), "--provider=local", f"--versions={job.version}", f"--stages={stages}"]
-        if job.results:
-            command.append(f"--results={job.results}")
+        stages = tuple(stage.name for stage in job.plan_rest().stages)
+        options = {"folder": job.folder, "provider": "local", "versions": job.version, "stages": stages}
+        arguments = ["run", *list_arguments(options | {"results": job.results})]
         task.started_s = time.monotonic()
-        with locate_log(job).open("ab") as log:
-            # In a session of its own, it gets one signal from us, and not a second one from the terminal.
-            process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, start_new_session=True
-            )
-        self._running[process] = task
-        self._say(f"{job.title}: started")
+        console.say(f"{job.title}: started")
+        return Child(partial(_run_lab, arguments, locate_log(job)), fork=True)
 
-    def _collect_finished(self) -> None:
-        for process in [process for process in self._running if process.poll() is not None]:
-            task = self._running.pop(process)
-            job = task.job
-            code = _get_exit_code(job, process.returncode)
-            self.exit_codes.setdefault(job.title, []).append(code)
-            result = _describe_exit(code)
-            if task.has_shared_machine and code in (EXIT_UNKNOWN, EXIT_NODE) and job.plan_rest().stages:
-                # The other node may have starved this one.
-                self._waiting.append(_Task.plan(job, is_alone=True))
-                result += "; it will run again, alone"
-            self._say(f"{job.title}: {result} ({self.describe_rest()})")
+    def _record_exit(self, task: _Task, status: int | None) -> None:
+        job = task.job
+        code = EXIT_NODE if status is None else _get_exit_code(job, status)
+        self.exit_codes.setdefault(job.title, []).append(code)
+        result = _describe_exit(code)
+        if task.has_shared_machine and code in (EXIT_UNKNOWN, EXIT_NODE) and job.plan_rest().stages:
+            # The other node may have starved this one.
+            self._scheduler.waiting.append(_Task.plan(job, is_alone=True))
+            result += "; it will run again, alone"
+        console.say(f"{job.title}: {result} ({self.describe_rest()})")
 
-    def _break_silence(self) -> None:
-        if time.monotonic() - self._last_line_s >= SILENCE_S:
-            for task in self._running.values():
-                self._say(f"{name_experiment(task.job.folder)}: {read_last_line(task.job)}")
 
-    def _stop(self) -> None:
-        if self._running:
-            self._say(f"deleting {count(len(self._running), 'node')}")
-        for process in self._running:
-            process.send_signal(signal.SIGTERM)
-        for process, task in self._running.items():
-            if process.wait() not in (EXIT_OK, EXIT_INTERRUPTED, -signal.SIGTERM):
-                self._say(f"{task.job.title}: {_describe_exit(process.returncode)}; see {locate_log(task.job)}")
-
-    def _say(self, text: str) -> None:
-        console.say(text)
-        self._last_line_s = time.monotonic()
+def _run_lab(arguments: Sequence[str], log_file: Path) -> int:
+    """Return the exit status of a command of the lab. Pass the first signal on to it."""
+    with log_file.open("ab") as log:
+        # In a session of its own, it gets one signal from us, and not a second one from the terminal.
+        process = subprocess.Popen(
+            [*LAB, *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+        )
+    with suppress(Interrupted), interrupt_on_signal():
+        return process.wait()
+    process.terminate()
+    return process.wait()
 
 
 def _get_exit_code(job: Job, code: int) -> int:

@@ -315,7 +315,7 @@ class Analysis:
     def suggest_measuring_alone(self, cells: Sequence[Cell], stage: str) -> str:
         """Return a sentence with the command that measures a stage on one node at a time."""
         attempts = [attempt for attempt in self.group.tables[stage].attempts if attempt.cell in cells]
-        return f"To measure one node at a time, {advise_reruns(plan_reruns(attempts), '--parallel', '1')}"
+        return f"To measure one node at a time, {advise_reruns(plan_reruns(attempts), parallel=1)}"
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""

@@ -49,7 +49,7 @@ def describe_gaps(grid: ResultGrid[Stored]) -> list[str]:
 def suggest_missing(grid: ResultGrid[Stored]) -> list[str]:
     """Return the sentences of a report about the gaps, and about the command for all that needs a run."""
     reruns = plan_missing(grid)
-    advice = [f"To measure what is missing, {advise_reruns(reruns, '--missing')}"] if reruns else []
+    advice = [f"To measure what is missing, {advise_reruns(reruns, missing=True)}"] if reruns else []
     return describe_gaps(grid) + advice
 
 

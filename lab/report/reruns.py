@@ -9,6 +9,7 @@ from typing import Any
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
+from lab.core.run_arguments import list_arguments
 from lab.nodes import PROVIDERS, find_provider
 from lab.results.choice import Stored, get_choice_key, get_facts, get_sort_key, rank
 from lab.results.grid import ResultGrid
@@ -38,42 +39,26 @@ class Rerun:
         """The name of the provider."""
         return self.example.environment.must_agree.get("provider", "")
 
-    def list_arguments(self, *flags: str, options: Mapping[str, Any] | None = None) -> list[str]:
-        """Return the arguments after ``lab run``. ``options`` replace the provider's, such as its placeholders."""
+    def list_arguments(self, nodes: Mapping[str, Any] | None = None, **further: object) -> list[str]:
+        """Return the arguments after ``lab run``. ``nodes`` replace the provider's options, such as placeholders."""
         provider = find_provider(self.provider)
-        words = []
-        if versions := [cell.version for cell in self.cells if not cell.changes]:
-            words += ["--versions", ",".join(versions)]
-        for cell in self.cells:
-            if cell.changes:
-                words += ["--gate-leg", cell.leg]
-        words += ["--stages", ",".join(self.stages), *flags]
-        for flag, value in self.sampling.items():
-            if value != DEFAULTS[flag]:
-                words += [flag, str(value)]
-        if provider.is_local and self.cells[0].distro != "upstream":
-            words += ["--distro", self.cells[0].distro]
-        words += ["--provider", self.provider]
-        if options is None:
-            options = provider.select_same_kind(
-                {**self.example.environment.shown, **self.example.environment.must_agree}
-            )
-        for name, value in options.items():
-            words += format_option(name, value)
-        return words
+        if nodes is None:
+            nodes = provider.select_same_kind({**self.example.environment.shown, **self.example.environment.must_agree})
+        distro = self.cells[0].distro
+        options = {
+            "versions": tuple(cell.version for cell in self.cells if not cell.changes),
+            "gate_leg": [cell.leg for cell in self.cells if cell.changes],
+            "stages": tuple(self.stages),
+            **further,
+            **{flag.removeprefix("--"): value for flag, value in self.sampling.items() if value != DEFAULTS[flag]},
+            "distro": distro if provider.is_local and distro != "upstream" else None,
+            "provider": self.provider,
+        }
+        return list_arguments(options | dict(nodes))
 
-    def format_command(self, *flags: str, location: Sequence[str] = ()) -> str:
+    def format_command(self, location: Sequence[str] = (), **further: Any) -> str:
         """Return the command. ``location`` selects the experiment, which a report must not do."""
-        return shlex.join(["lab", "run", *location, *self.list_arguments(*flags)])
-
-
-def format_option(name: str, value: object) -> list[str]:
-    """Return the arguments that give an option a value, or each value of a list."""
-    flag = "--json" if name == "as_json" else f"--{name.replace('_', '-')}"
-    if isinstance(value, bool):
-        return [flag] if value else []
-    values = value if isinstance(value, list) else [value]
-    return [word for item in values for word in (flag, str(item))]
+        return shlex.join(["lab", "run", *location, *self.list_arguments(**further)])
 
 
 def can_repeat(attempt: Attempt) -> bool:
@@ -128,9 +113,9 @@ def plan_return(grid: ResultGrid[Stored], attempts: Sequence[Attempt]) -> list[R
     return _merge(list({rerun.stages[0]: rerun for rerun in reruns}.values()), fills_gaps=False)
 
 
-def advise_reruns(reruns: Sequence[Rerun], *flags: str) -> str:
+def advise_reruns(reruns: Sequence[Rerun], **further: Any) -> str:
     """Return the end of a report's sentence that says how to measure again."""
-    commands = [f"`{rerun.format_command(*flags)}`" for rerun in reruns]
+    commands = [f"`{rerun.format_command(**further)}`" for rerun in reruns]
     return f"run {' and '.join(commands)}." if commands else "repeat their `lab run`, with any `--path` that it had."
 
 

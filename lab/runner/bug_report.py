@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 import re
+import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -50,8 +51,7 @@ class BugReport:
         self._lab = lab
         self._header = [
             f"node lab {__version__}, Python {platform.python_version()}, {platform.platform()}",
-            f"lab run {' '.join(cell.flags)} --stages {','.join(stages)}",
-            f"{plan.options}",
+            shlex.join(["lab", "run", *plan.list_arguments(cell)]),
         ]
 
     @property

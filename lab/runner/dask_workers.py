@@ -7,7 +7,6 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,21 +19,6 @@ from lab.results.store import Store
 from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.stages.common.contract import Stage
-
-
-def build_args(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:
-    """Return the `lab run` arguments that measure one cell of a plan."""
-    options = plan.options
-    args = [*cell.flags, "--stages", ",".join(stage.name for stage in stages)]
-    args += ["--order", options.order]
-    if options.order == "random":
-        args += ["--seed", str(plan.seed)]
-    if options.quick:
-        args.append("--quick")
-    else:
-        args += ["--reps", str(options.reps)]
-    return args
 
 
 def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
@@ -53,7 +37,7 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
     with cluster as client:
         cells_by_task = {}
         for cell in plan.cells:
-            args = build_args(cell, plan, plan.select_stages(cell))
+            args = plan.list_arguments(cell)
             task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
             cells_by_task[task] = cell
         for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]

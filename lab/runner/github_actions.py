@@ -12,7 +12,6 @@ from lab.core.bundled import BUNDLED
 from lab.core.model import UsageError
 from lab.experiment.model import Experiment
 from lab.nodes.local import image, kernel, network
-from lab.runner.dask_workers import build_args
 from lab.runner.plan import Plan
 
 GITHUB_RUNNER = "ubuntu-latest"
@@ -94,7 +93,7 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
 
 def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
     """Return the job that runs once per cell. ``argument`` names the experiment, after a space."""
-    cells = [shlex.join(build_args(cell, plan, plan.select_stages(cell))) for cell in plan.cells]
+    cells = [shlex.join(plan.list_arguments(cell)) for cell in plan.cells]
     index = "${{ strategy.job-index }}"
     return {
         "runs-on": GITHUB_RUNNER,

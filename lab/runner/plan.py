@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.model import Cell
+from lab.core.run_arguments import list_arguments
 from lab.stages.common.contract import Options, Stage
 
 
@@ -32,6 +33,20 @@ class Plan:
     def select_stages(self, cell: Cell) -> tuple[Stage, ...]:
         """Return the stages to measure in a cell."""
         return tuple(stage for stage in self.stages if (cell, stage.name) not in self.reused)
+
+    def list_arguments(self, cell: Cell) -> list[str]:
+        """Return the arguments with which `lab run` measures one cell elsewhere."""
+        options = {
+            "distro": cell.distro,
+            "versions": cell.version,
+            "gate": list(cell.gates),
+            "stages": tuple(stage.name for stage in self.select_stages(cell)),
+            "order": self.options.order,
+            "seed": self.seed if self.options.order == "random" else None,
+            "quick": self.options.quick,
+            "reps": None if self.options.quick else self.options.reps,
+        }
+        return list_arguments(options)
 
 
 def new_run_id() -> str:

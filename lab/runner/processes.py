@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import partial
-from multiprocessing import connection
 
 from lab.core.children import Child
 from lab.core.files import explain_os_error
@@ -24,6 +23,7 @@ from lab.core.model import (
     ProviderRefusal,
 )
 from lab.core.rentals import Rental, RentalState
+from lab.core.scheduler import Scheduler
 from lab.core.signals import answer_signals, interrupt_on_signal
 from lab.runner import cores, disk_space, keeping
 from lab.runner.lab import Lab
@@ -46,8 +46,6 @@ class CellExit:
 def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> list[CellExit]:
     """Run every cell in its own process. On a signal, terminate the processes and wait for their cleanup."""
     plan = disk_space.fit(plan, lab)
-    waiting = list(plan.cells)
-    running: dict[Child[CellExit], Cell] = {}
     started: list[Cell] = []
     exits: list[CellExit] = []
     free_cpus = list(plan.cpu_sets)
@@ -56,32 +54,32 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
         lab = replace(lab, turns=cores.share(lab.experiment.node.cpus, plan.parallel))
     if plan.cpu_sets:
         lab = replace(lab, spare_cpus=cores.Cpus(os.sched_getaffinity(0)).difference(*plan.cpu_sets))
-    for cell in waiting:
+
+    def create(cell: Cell) -> Child[CellExit]:
+        if free_cpus:
+            pinned_cpus[cell] = free_cpus.pop(0)
+        started.append(cell)
+        return Child(partial(_run_cell, cell, plan, lab, pinned_cpus.get(cell)), fork=lab.provider.is_local)
+
+    scheduler = Scheduler(create, lambda cell: plan.parallel)
+    for cell in plan.cells:
+        scheduler.waiting.append(cell)
         lab.display.pause(cell.label, "waiting")
     try:
-        while waiting or running:
-            while waiting and len(running) < plan.parallel:
-                cell = waiting.pop(0)
-                if free_cpus:
-                    pinned_cpus[cell] = free_cpus.pop(0)
-                function = partial(_run_cell, cell, plan, lab, pinned_cpus.get(cell))
-                child = Child(function, fork=lab.provider.is_local)
-                running[child] = cell
-                started.append(cell)
-                child.start()
-            for child in _wait_for_any(running):
-                result = _read_exit(child, running[child], lab)
+        while scheduler.waiting or scheduler.running:
+            for child in scheduler.advance():
+                result = _read_exit(child, scheduler.running[child], lab)
                 exits.append(result)
-                cell = running.pop(child)
+                cell = scheduler.running.pop(child)
                 if cell in pinned_cpus:
                     free_cpus.append(pinned_cpus[cell])
                 if result.refusal:
-                    waiting.clear()
+                    scheduler.waiting.clear()
     except BaseException:
         with answer_signals(lab.display.notify, _explain_waiting(plan, lab)):
-            exits += _stop_all(running)
+            exits += [result for _, result in scheduler.stop() if result]
         # A leaked node may cost money, so this error takes precedence over the interruption.
-        if any(_has_leaked(result) for result in exits):
+        if any(result.code == CleanupError.exit_code and not result.refusal for result in exits):
             raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
         raise
     finally:
@@ -147,12 +145,6 @@ def _report_leak(cell: Cell, problem: str, lab: Lab) -> None:
     lab.display.report_error(f"{cell.label}: {problem}. {keeping.describe_price(lab)}".strip())
 
 
-def _wait_for_any(children: Collection[Child[CellExit]]) -> list[Child[CellExit]]:
-    """Wait until a process has ended, and return all that have."""
-    ended = connection.wait([child.process.sentinel for child in children])
-    return [child for child in children if child.process.sentinel in ended]
-
-
 def _read_exit(child: Child[CellExit], cell: Cell, lab: Lab) -> CellExit:
     result = child.join()
     if result is not None:
@@ -168,15 +160,3 @@ def _explain_waiting(plan: Plan, lab: Lab) -> str:
     price = lab.provider.hourly_price()
     harm = f"each would go on costing ${price:.3f} an hour" if price else "they would go on running"
     return f"the lab continues until its nodes are {goal}, because {harm}. If you kill it, run `lab gc`"
-
-
-def _stop_all(children: Collection[Child[CellExit]]) -> list[CellExit]:
-    """Signal all processes before waiting for any, so that they clean up in parallel."""
-    for child in children:
-        child.stop()
-    results = [child.join() for child in children]
-    return [result for result in results if result is not None]
-
-
-def _has_leaked(result: CellExit) -> bool:
-    return result.code == CleanupError.exit_code and not result.refusal

@@ -15,6 +15,7 @@ from lab import stages
 from lab.cli.experiments import main as check
 from lab.cli.experiments import plan_run
 from lab.cli.main import main
+from lab.core import scheduler
 from lab.core.model import (
     EXIT_FALSIFIED,
     EXIT_INTERRUPTED,
@@ -51,21 +52,29 @@ def runs(experiment, node, monkeypatch):
     """The version of each `lab run`, and the folders of those on NEW. A function in ``before`` prepares the next."""
     runs = SimpleNamespace(folders=[], versions=[], before=[])
 
-    class Process:
-        def __init__(self, command, **options):
-            arguments = command[len(running.LAB) :]
-            runs.versions.append(arguments[3].removeprefix("--versions="))
+    class Child:
+        """Runs the command at once, in this process."""
+
+        def __init__(self, function, *, fork):
+            self.arguments = function.args[0]
+            self.sentinel = self
+
+        def start(self):
+            runs.versions.append(self.arguments[self.arguments.index("--versions") + 1])
             if runs.versions[-1] == NEW:
-                runs.folders.append(arguments[1])
+                runs.folders.append(self.arguments[1])
             if runs.before:
                 runs.before.pop(0)()
-            self.returncode = main(arguments)
+            self.code = main(self.arguments)
 
-        def poll(self):
-            return self.returncode
+        def stop(self):
+            self.code = None
 
-    monkeypatch.setattr(running, "subprocess", SimpleNamespace(Popen=Process, DEVNULL=None, STDOUT=None))
-    monkeypatch.setattr(running, "POLL_S", 0)
+        def join(self):
+            return self.code
+
+    monkeypatch.setattr(running, "Child", Child)
+    monkeypatch.setattr(scheduler, "connection", SimpleNamespace(wait=lambda sentinels, timeout_s: sentinels))
     monkeypatch.setattr(jobs, "count_parallel_nodes", lambda memory_mib, cpus: 2)
     set_cores(monkeypatch, 4)
     return runs
@@ -141,8 +150,6 @@ def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment,
 def test_a_run_that_failed_beside_another_is_repeated_alone_and_named(experiment, node, runs, capfd, monkeypatch):
     add_experiment(experiment, "other")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
-    collect = running.JobRunner._collect_finished
-    monkeypatch.setattr(running.JobRunner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     assert check([NEW]) == EXIT_OK
     assert runs.folders == [".", "experiments/other", "."]
@@ -593,8 +600,6 @@ def test_builds_of_one_version_are_compared_in_the_typed_order(monkeypatch, hash
 def test_a_node_that_fails_after_its_last_stage_is_not_run_again(experiment, runs, monkeypatch):
     add_experiment(experiment, "other")
     monkeypatch.setattr(running, "_get_exit_code", lambda job, code: EXIT_NODE)
-    collect = running.JobRunner._collect_finished
-    monkeypatch.setattr(running.JobRunner, "_collect_finished", lambda self: len(runs.versions) > 1 and collect(self))
 
     check([NEW])
     assert runs.folders == [".", "experiments/other"]

@@ -60,7 +60,8 @@ class RunEnding:
         flags = self.flags
         if not flags.is_remote and any(map(_was_starved_beside_others, self.readings)):
             flags = replace(flags, parallel=1)
-        repetition = self._format_command(run_again.narrow(flags, stages))
+        # The JUnit file of these stages would replace one with the failures of the others.
+        repetition = self._format_command(replace(flags, stages=[",".join(stages)], junit=None))
         if flags.quick or not all(reading.is_counted for reading in self.readings):
             # --missing reuses only attempts that count.
             return [f"Next: {advice}", repetition]
@@ -78,7 +79,7 @@ class RunEnding:
         return [f"Next: if you accept about ${limit:.2f}, raise the limit.", command]
 
     def _format_command(self, flags: Flags) -> str:
-        return run_again.format_command(run_again.list_arguments(flags, self.nodes, self.lab.provider.name))
+        return run_again.format_run(flags, self.nodes, self.lab.provider.name)
 
     def _find_reusable(self) -> set[tuple[Cell, str]]:
         # The run may have ended because its provider cannot be reached.

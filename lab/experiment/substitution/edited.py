@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.model import JSON
@@ -60,7 +60,7 @@ class EditedPod:
         return []
 
     @property
-    def containers(self) -> list[Object]:
+    def containers(self) -> Sequence[Object]:
         """The containers and init containers as they were written."""
         return list_containers(self.original, init_last=True)
 

@@ -136,4 +136,4 @@ def describe(quantities: Sequence[Quantity]) -> str:
 
 def format_commands(attempts: Iterable[Reading], location: Sequence[str]) -> list[str]:
     """Return the commands that measure attempts again, one node at a time. ``location`` selects the experiment."""
-    return [rerun.format_command("--parallel", "1", location=location) for rerun in plan_reruns(attempts)]
+    return [rerun.format_command(location, parallel=1) for rerun in plan_reruns(attempts)]

@@ -8,7 +8,7 @@ import os
 import posixpath
 import re
 import zlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -143,7 +143,7 @@ class Chart:
         return parse_mapping(self.read("values.yaml") or "")
 
     @cached_property
-    def declared(self) -> list[Object]:
+    def declared(self) -> Sequence[Object]:
         """The entries of ``dependencies``, as they are written."""
         requirements = parse_mapping(self.read("requirements.yaml") or "")
         return list_mappings(self._metadata, "dependencies") + list_mappings(requirements, "dependencies")

@@ -122,7 +122,7 @@ class ChartDownloader:
         return list(selected.values())
 
     @cached_property
-    def _user_repositories(self) -> list[Object]:
+    def _user_repositories(self) -> Sequence[Object]:
         [result] = programs.run_all([["helm", "env", "HELM_REPOSITORY_CONFIG"]], access=Access.DOWNLOADS)
         if result.error:
             raise ToolFailure(result)

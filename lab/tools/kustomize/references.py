@@ -125,7 +125,7 @@ class References:
     def _add_charts(self, folder: str, obj: Object) -> None:
         charts = [*list_mappings(obj, "helmCharts"), *list_mappings(obj, "helmChartInflationGenerator")]
         if obj.get("kind") == "HelmChartInflationGenerator":
-            charts.append(obj)
+            charts.append(dict(obj))
         for chart in charts:
             self.charts.append(InflatedChart(folder, {**get_mapping(obj, "helmGlobals"), **chart}))
             names = [chart.get("valuesFile"), chart.get("values")]

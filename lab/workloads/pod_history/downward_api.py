@@ -15,7 +15,7 @@ from lab.rules.expected import iter_containers
 _LIMITS = {"limits.cpu": "cpu", "limits.memory": "memory", "limits.ephemeral-storage": "ephemeral-storage"}
 
 
-def list_limit_variables(container: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def list_limit_variables(container: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the variables of a container that refer to a limit."""
     variables = []
     for variable in list_mappings(container, "env"):

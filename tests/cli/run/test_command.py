@@ -21,7 +21,6 @@ from lab.core.model import (
     CleanupError,
     NodeError,
 )
-from lab.runner.dask_workers import build_args
 from lab.runner.plan import Plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options
@@ -226,7 +225,7 @@ def test_an_upgrade_path_warns_that_it_replaces_the_steps(experiment, node, capf
 def test_the_command_of_a_remote_worker_gets_no_warning(experiment, node, capfd, options):
     cell = Cell(distro="upstream", version="v1.37.1")
     stages = (by_name["class"],)
-    args = build_args(cell, Plan(run_id="a", cells=(cell,), stages=stages, options=options, seed=7), stages)
+    args = Plan(run_id="a", cells=(cell,), stages=stages, options=options, seed=7).list_arguments(cell)
 
     assert main(["plan", *args]) == EXIT_OK
     assert "warning" not in capfd.readouterr().err

@@ -4,7 +4,6 @@ import base64
 import json
 import random
 from dataclasses import replace
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -139,7 +138,7 @@ def test_a_bug_report_has_no_password(tmp_path, seed):
         logs=tmp_path / "logs", experiment=load(tmp_path, STEPS, *passwords), preparation=UserPods(tmp_path, print)
     )
     lab.kubernetes.collect_logs.return_value = logs.items()
-    report = BugReport(Scenario().cell, ["steps"], SimpleNamespace(run_id="run", options=Options()), lab)
+    report = BugReport(Scenario().cell, ["steps"], Mock(run_id="run", list_arguments=lambda cell: []), lab)
     report.errors.append(say())
 
     report.save(Mock(facts={}), None)
