@@ -71,7 +71,7 @@ def measure(folder, repetitions):
     flags = Flags(versions=[VERSIONS], stages=["cpu"], reps=repetitions, parallel=1, results=folder)
     if artifacts := os.environ.get("LAB_ARTIFACTS"):
         flags = replace(flags, artifacts=Path(artifacts))
-    plan, lab = make_plan(flags, NodeFlags(provider="local", given={}))
+    plan, lab = make_plan(replace(flags, nodes=NodeFlags(provider="local", given={})))
     run_plan(replace(plan, stages=(replace(cpu.STAGE, collect=collect),)), lab, print)
 
 

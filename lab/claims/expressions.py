@@ -150,7 +150,10 @@ def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator.nodes = {kind: run for kind, run in evaluator.nodes.items() if kind in _ALLOWED_NODE_SET}
 
     def evaluate_attribute(node: ast.Attribute) -> Any:
-        return _get_attribute(evaluator._eval(node.value), node.attr)
+        value = evaluator._eval(node.value)
+        if not isinstance(value, _ViewRecord):
+            raise TypeError(f"cannot read .{node.attr}: {abbreviate(value)} is not a record")
+        return value[node.attr]
 
     # The library would try Python attributes first: pods.values would be a method, not the key of that name.
     evaluator.nodes[ast.Attribute] = evaluate_attribute
@@ -178,12 +181,6 @@ def _combine_undecided(first: Undecided, rest: Any, *, stops_at: bool) -> Truth:
     if truth is None:
         first.refuse()
     return truth if truth == stops_at else first
-
-
-def _get_attribute(value: Any, name: str) -> Any:
-    if not isinstance(value, _ViewRecord):
-        raise TypeError(f"cannot read .{name}: {abbreviate(value)} is not a record")
-    return value[name]
 
 
 class _ViewRecord:
@@ -270,7 +267,7 @@ class _ViewRecord:
     def __iter__(self) -> Iterator[Any]:
         keys = self._get_children()
         if self.is_mapping:
-            return iter([_mark_as_name(key) for key in keys])
+            return iter([operands.Text(key) if isinstance(key, str) else key for key in keys])
         return iter([self[key] for key in keys])
 
     def __len__(self) -> int:
@@ -313,10 +310,6 @@ class _ApiRecord(_ViewRecord):
     def __iter__(self) -> Iterator[Any]:
         # In a list of its keys, a mistyped one would be absent.
         raise OperandError(f"cannot list the keys of {self._path}; write 'KEY' in {self._path}")
-
-
-def _mark_as_name(key: Any) -> Any:
-    return operands.Text(key) if isinstance(key, str) else key
 
 
 def _unwrap(value: Any) -> Any:

@@ -99,7 +99,9 @@ def read(path: Path) -> ClaimFile:
 def read_valid_claims(path: Path) -> ClaimFile:
     """Read as much of CLAIM.md as is valid, and record the errors of the rest."""
     try:
-        text = _read_regular_file(path)
+        if is_special_file(path):
+            raise UsageError(f"{path}: not a regular file")
+        text = read_text(path)
     except UsageError as error:
         return ClaimFile(path=path, text="", claims=(), state=_read_state(path), errors=(str(error),))
     warnings: list[str] = []
@@ -117,12 +119,6 @@ def read_valid_claims(path: Path) -> ClaimFile:
         warnings=tuple(warnings),
         errors=tuple(errors),
     )
-
-
-def _read_regular_file(path: Path) -> str:
-    if is_special_file(path):
-        raise UsageError(f"{path}: not a regular file")
-    return read_text(path)
 
 
 def read_released(path: Path) -> dict[str, datetime]:

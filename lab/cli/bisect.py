@@ -73,8 +73,9 @@ def bisect(
         parallel=1,
         results=results,
         artifacts=artifacts,
+        nodes=nodes,
     )
-    plan, lab = make_plan(flags, nodes)
+    plan, lab = make_plan(flags)
     console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
     _validate_search(chosen, plan, lab)
     judge = _Judge(chosen, plan, lab, max_cost)

@@ -25,7 +25,13 @@ from lab.terminal import console
 def main(arguments: Sequence[str]) -> int:
     """Return the most severe exit code of all runs, with the meanings of `lab run`."""
     try:
-        return _check_versions(" ".join(arguments).replace(",", " ").split())
+        texts = " ".join(arguments).replace(",", " ").split()
+        versions = _resolve_versions(texts)
+        console.say("reading the experiments and their stored results")
+        jobs, skipped = plan_jobs(versions, plan_run)
+        if any(job.lab.experiment.node.real_images for job in jobs):
+            warn_about_real_images(_read_artifacts())
+        return check_jobs(jobs, skipped)
     except LabError as error:
         console.print_error(str(error))
         return error.exit_code
@@ -45,22 +51,13 @@ def main(arguments: Sequence[str]) -> int:
 
 def plan_run(folder: Path, version: str) -> tuple[Plan, Lab]:
     """Return the plan of `lab run FOLDER --versions VERSION --provider local`."""
-    flags = Flags(folder=folder, versions=[version], artifacts=_read_artifacts())
-    return make_plan(flags, NodeFlags(provider="local", given={}), warns=False)
+    nodes = NodeFlags(provider="local", given={})
+    return make_plan(Flags(folder=folder, versions=[version], artifacts=_read_artifacts(), nodes=nodes), warns=False)
 
 
 def _read_artifacts() -> Path | None:
     folder = os.environ.get("LAB_ARTIFACTS")
     return Path(folder) if folder else None
-
-
-def _check_versions(texts: Sequence[str]) -> int:
-    versions = _resolve_versions(texts)
-    console.say("reading the experiments and their stored results")
-    jobs, skipped = plan_jobs(versions, plan_run)
-    if any(job.lab.experiment.node.real_images for job in jobs):
-        warn_about_real_images(_read_artifacts())
-    return check_jobs(jobs, skipped)
 
 
 def _resolve_versions(texts: Sequence[str]) -> list[str]:

@@ -180,7 +180,9 @@ def _run_command(args: list[str]) -> int:
         return EXIT_BROKEN_PIPE if error.code else EXIT_OK
     except Exception as error:
         if isinstance(error, ModuleNotFoundError) and error.name in ("dask", "distributed"):
-            _report_missing_dask()
+            from lab.cli import installed
+
+            console.print_error(f"--dask needs Dask. Install it: {installed.format_dask_install_command()}")
             return EXIT_USAGE
         console.print_error(traceback.format_exc())
         code = EXIT_BUG
@@ -196,9 +198,3 @@ def _find_subcommand(args: list[str]) -> str:
         if not arg.startswith("-"):
             return arg
     return ""
-
-
-def _report_missing_dask() -> None:
-    from lab.cli import installed
-
-    console.print_error(f"--dask needs Dask. Install it: {installed.format_dask_install_command()}")

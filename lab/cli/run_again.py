@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from lab.cli.installed import format_program
-from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
 from lab.core.run_arguments import list_arguments
 from lab.nodes import find_provider
@@ -25,11 +24,10 @@ _RENTS = "These results are from {nodes}, so the next command rents {nodes} agai
 _MOVE_THEM = "No run here replaces them all. Move the older attempts to another folder."
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class FinishedRun:
-    """The user's options for the nodes of a run, and the attempts that it has stored or reused."""
+    """The attempts that a run has stored or reused."""
 
-    nodes: NodeFlags
     attempts: Sequence[Attempt]
 
     def had_kind_of(self, rerun: Rerun) -> bool:
@@ -74,7 +72,7 @@ def format_rerun(rerun: Rerun, flags: Flags, run: FinishedRun | None, *, missing
     options = None
     if run and run.had_kind_of(rerun):
         kept = replace(kept, dask=flags.dask, parallel=flags.parallel)
-        options = run.nodes.given
+        options = flags.nodes.given
     folder = [str(flags.folder)] if flags.folder else []
     return _fold_command(["run", *folder, *rerun.list_arguments(options, **_select_given(kept))])
 
@@ -84,16 +82,16 @@ def format_command(arguments: Sequence[str]) -> str:
     return f"  {format_program()} {shlex.join(arguments)}"
 
 
-def format_run(flags: Flags, nodes: NodeFlags, provider: str) -> str:
+def format_run(flags: Flags, provider: str) -> str:
     """Return the command of a run. It names the provider, because a token in the environment changes the default."""
-    return format_command(["run", *list_arguments({**_select_given(flags), "provider": provider, **nodes.given})])
+    return format_command(["run", *list_arguments({**_select_given(flags), "provider": provider, **flags.nodes.given})])
 
 
 def _select_given(flags: Flags) -> dict[str, Any]:
     from_environment = os.environ.get("LAB_ARTIFACTS")
     if from_environment and flags.artifacts == Path(from_environment):
         flags = replace(flags, artifacts=None)
-    defaults = asdict(Flags())
+    defaults = asdict(Flags(nodes=flags.nodes))
     return {name: value for name, value in asdict(flags).items() if value != defaults[name]}
 
 

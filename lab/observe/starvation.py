@@ -200,7 +200,8 @@ class Waits:
         pods: dict[str, list[_Span]] = {}
         services = []
         for first, last in crowded_pairs:
-            is_saturated = _is_saturated(first, last)
+            cpu_times = subtract_cpu_times(first["stat"], last["stat"])
+            is_saturated = cpu_times.idle_s <= MOST_IDLE * cpu_times.total_s
             if is_saturated:
                 services += _read_services_span(first, last)
             for uid in last["pods"]:
@@ -378,11 +379,6 @@ def _read_machine_span(first: JSON, last: JSON) -> _Span:
 def _read_steal_span(first: JSON, last: JSON) -> _Span:
     times = subtract_cpu_times(first["stat"], last["stat"])
     return _Span(start_s=first["t"], end_s=last["t"], waited_s=times.stolen_s, ran_s=times.working_s)
-
-
-def _is_saturated(first: JSON, last: JSON) -> bool:
-    times = subtract_cpu_times(first["stat"], last["stat"])
-    return times.idle_s <= MOST_IDLE * times.total_s
 
 
 def _read_services_span(first: JSON, last: JSON) -> list[_Span]:

@@ -40,7 +40,11 @@ def check_jobs(jobs: Sequence[Job], skipped: Sequence[Skipped]) -> int:
     closing.show_omissions(rounds.started, exit_codes, skipped)
     codes = [entry.exit_code for entry in skipped]
     for job in jobs:
-        codes += _list_failures(exit_codes.get(job.title, []))
+        # A second run can make up for a failed node, but not for one that was left behind.
+        history = exit_codes.get(job.title, [])
+        codes += [code for code in history if code in _LASTING_FAILURES]
+        if history[-1:] == [model.EXIT_NODE]:
+            codes.append(model.EXIT_NODE)
     # Baselines and repetitions decide no claim, but no node may be left behind in silence.
     codes += [model.EXIT_LEFT_BEHIND for history in exit_codes.values() if model.EXIT_LEFT_BEHIND in history]
     codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
@@ -62,9 +66,3 @@ def _run_survey(rounds: Rounds, pairs: Sequence[Pair]) -> list[Findings]:
     closing.show_changes(pairs, findings, rounds.unavailable)
     console.show("")
     return findings
-
-
-def _list_failures(history: Sequence[int]) -> list[int]:
-    """A second run can make up for a failed node, but not for one that was left behind."""
-    codes = [code for code in history if code in _LASTING_FAILURES]
-    return [*codes, model.EXIT_NODE] if history and history[-1] == model.EXIT_NODE else codes

@@ -10,7 +10,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
 from lab.release_check import changes
 from lab.release_check.changes import Findings
-from lab.release_check.claims import ComparedClaim, Measured
+from lab.release_check.claims import ComparedClaim
 from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment
 from lab.release_check.pairs import Pair
 from lab.release_check.running import locate_log
@@ -45,7 +45,8 @@ def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]
             console.show(f"- {remark}")
     warnings = [warning for entry in measured if entry.holds for warning in _list_own_warnings(entry)]
     _show_list("These hold, with a warning:", warnings)
-    unconfirmed = [entry for entry in measured if entry.holds and not (entry.before and _has_held(entry.before))]
+    holding = [entry for entry in measured if entry.holds]
+    unconfirmed = [entry for entry in holding if not entry.before or entry.before.verdict is not Verdict.HELD]
     _show_list(
         "These hold, but are not known to hold on the earlier release:",
         [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry)}" for entry in unconfirmed],
@@ -171,10 +172,6 @@ def _list_own_warnings(entry: ComparedClaim) -> list[str]:
     if not entry.now.warning:
         return []
     return [f"{_name_claim(entry)} on {entry.job.cell.label}: {entry.now.warning}"]
-
-
-def _has_held(measured: Measured) -> bool:
-    return measured.verdict is Verdict.HELD
 
 
 def _name_claim(entry: ComparedClaim) -> str:

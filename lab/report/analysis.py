@@ -439,7 +439,8 @@ class Analysis:
         remarks = []
         for key in claims:
             verdict, reason = key
-            text = f"{_join_distinct(claims[key])} on {join_names(versions[key])}: {reason}"
+            names = ", ".join(dict.fromkeys(claims[key]))
+            text = f"{names} on {join_names(versions[key])}: {reason}"
             remarks.append(Remark(verdict, text))
         return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.verdict))
 
@@ -456,10 +457,6 @@ class Analysis:
 def _format_day(iso_date: str) -> str:
     day = date.fromisoformat(iso_date)
     return f"{day.day} {day:%B %Y}"
-
-
-def _join_distinct(names: Iterable[str]) -> str:
-    return ", ".join(dict.fromkeys(names))
 
 
 def _format_reason(judgement: Judgement) -> str:

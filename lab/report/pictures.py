@@ -17,7 +17,6 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 from lab.core.markdown import strip_markup
-from lab.core.model import Cell
 from lab.core.texts import printable
 from lab.report.analysis import Analysis
 from lab.report.article_claims import title_effects
@@ -78,7 +77,8 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
     elif chart := analysis.stages[comparison.stage].chart:
         observed = [attempt for attempt in comparison.attempts if attempt.observation is not None]
         observed.sort(key=lambda attempt: attempt.cell.changes)
-        columns = [(_wrap_label(attempt.cell, width), attempt.observation) for attempt in observed]
+        characters = 24 if width == WIDE else 12
+        columns = [(textwrap.fill(name_exactly(attempt.cell), characters), attempt.observation) for attempt in observed]
         labels = {name: printable(text) for name, text in analysis.labels.items()}
         chart(axes, columns, labels)
         axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
@@ -91,10 +91,6 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
         size = _draw_grid(axes, grid)
     figure.set_size_inches(size[0], size[1] + NOTE_INCHES * analysis.group.is_reference)
     return figure
-
-
-def _wrap_label(cell: Cell, width: int) -> str:
-    return textwrap.fill(name_exactly(cell), 24 if width == WIDE else 12)
 
 
 def _build_effects_grid(analysis: Analysis) -> Grid:

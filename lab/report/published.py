@@ -34,8 +34,9 @@ def read_published(path: Path) -> Published:
         cells: dict[Cell, dict[Key, list[Point]]] = {}
         for entry in data["values"]:
             for label in entry["cells"]:
-                points = cells.setdefault(_parse_cell(data["distro"], label), {})
-                points.update(_parse_entry(entry))
+                version, *gates = label.split()
+                cell = Cell(distro=data["distro"], version=version, gates=tuple(map(Gate.parse, gates)))
+                cells.setdefault(cell, {}).update(_parse_entry(entry))
         inputs = {name: str(value) for name, value in data.get("inputs", {}).items()}
         pod_digests = dict(data.get("pod_digests", {}))
         return Published(name=data["name"], cells=cells, inputs=inputs, pod_digests=pod_digests)
@@ -62,8 +63,3 @@ def parse_point(value: Point) -> Point:
         return float(value)
     except ValueError:
         return value
-
-
-def _parse_cell(distro: str, label: str) -> Cell:
-    version, *gates = label.split()
-    return Cell(distro=distro, version=version, gates=tuple(map(Gate.parse, gates)))

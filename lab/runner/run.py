@@ -49,7 +49,11 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
     exits: list[CellExit] = []
     with lab.display.live(fork=lab.provider.is_local):
-        _build_components(plan, lab)
+        with_addons = lab.should_fetch_addons(plan)
+        build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
+        if lab.experiment.program:
+            # Built here, so that a compile error is reported once and not by every cell.
+            lab.kubernetes.prepare_program(lab.experiment.program)
         batches = split_into_batches(plan, lab)
         for index, batch in enumerate(batches):
             remaining_s = sum(estimate_duration(later, lab) for later in batches[index:])
@@ -60,14 +64,6 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
             if any(result.refusal for result in exits):
                 break
     return _combine_exits(exits, lab)
-
-
-def _build_components(plan: Plan, lab: Lab) -> None:
-    with_addons = lab.should_fetch_addons(plan)
-    build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
-    if lab.experiment.program:
-        # Built here, so that a compile error is reported once and not by every cell.
-        lab.kubernetes.prepare_program(lab.experiment.program)
 
 
 def _combine_exits(exits: Sequence[CellExit], lab: Lab) -> int:

@@ -81,13 +81,6 @@ def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, Downl
     return errors
 
 
-def _explain_unconfirmed_releases(plan: Plan, lab: Lab) -> list[str]:
-    errors: dict[str, DownloadError] = {}
-    for cell in plan.cells:
-        errors |= _probe_unknown_releases(cell, plan, lab)
-    return [f"cannot confirm that the release {version} exists: {error}" for version, error in errors.items()]
-
-
 def validate_settings(plan: Plan, lab: Lab) -> None:
     """Raise UsageError with all invalid settings and claims, which would otherwise fail after minutes on a node."""
     experiment = lab.experiment
@@ -200,7 +193,10 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
         warnings += mistakes
     if plan.cells:
         warnings += lab.provider.list_warnings()
-        warnings += _explain_unconfirmed_releases(plan, lab)
+        errors: dict[str, DownloadError] = {}
+        for cell in plan.cells:
+            errors |= _probe_unknown_releases(cell, plan, lab)
+        warnings += [f"cannot confirm that the release {version} exists: {error}" for version, error in errors.items()]
     return list(dict.fromkeys(warnings))
 
 

@@ -135,7 +135,7 @@ def test_windows_has_no_nodes(cloud):
 def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expected):
     for _ in range(in_use):
         cloud.answer("POST", "droplets", {}, {"name": "web", "size": "s-2vcpu-4gb", "tags": []})
-    plan, _ = make_plan(Flags(preset="article", parallel=parallel), NodeFlags(provider=None, given={}))
+    plan, _ = make_plan(Flags(preset="article", parallel=parallel))
     assert plan.parallel == expected
     cloud.resources["droplets"].clear()
 
@@ -144,7 +144,7 @@ def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expect
     ("provider", "versions"), [("digitalocean", K3S), ("local", ["v1.34.12", "v1.35.12", "v1.36.5", "v1.37.1"])]
 )
 def test_the_releases_of_the_article(provider, versions):
-    plan, _ = make_plan(Flags(preset="article"), NodeFlags(provider=provider, given={}))
+    plan, _ = make_plan(Flags(preset="article", nodes=NodeFlags(provider=provider, given={})))
     assert [cell.version for cell in plan.cells[:4]] == versions
 
 

@@ -75,11 +75,15 @@ def check_operands(line: CommandLine) -> None:
         _check_experiment(line)
     elif line.name in _TAKE_A_FOLDER:
         _check_versions(line)
-        _check_report(line)
+        for position, operand in line.operands.items():
+            if not os.path.isdir(operand) and (advice := _advise_on_report(line, position)):
+                raise UsageError(f"{operand} is not the folder of an experiment. {advice}")
         _check_stages(line)
     elif line.name in _TAKE_MANIFESTS and not (line.name == "why" and "--live" in line.arguments):
         _check_versions(line)
-        _check_workload(line)
+        for position, operand in line.operands.items():
+            if _names_workload(operand) and (advice := _advise_on_workload(line, position)):
+                raise UsageError(f"{operand}: there is no such file. {advice}")
         _check_url(line)
 
 
@@ -216,12 +220,6 @@ def _find_stage_names(text: str) -> list[str]:
     return [name for name in by_name if name in words]
 
 
-def _check_report(line: CommandLine) -> None:
-    for position, operand in line.operands.items():
-        if not os.path.isdir(operand) and (advice := _advise_on_report(line, position)):
-            raise UsageError(f"{operand} is not the folder of an experiment. {advice}")
-
-
 def _advise_on_report(line: CommandLine, position: int) -> str:
     """Return how to write the report that an operand names, or nothing if it names none."""
     file = line.arguments[position]
@@ -255,12 +253,6 @@ def _select_results(line: CommandLine) -> list[str]:
         if argument.startswith("--results="):
             return [argument]
     return []
-
-
-def _check_workload(line: CommandLine) -> None:
-    for position, operand in line.operands.items():
-        if _names_workload(operand) and (advice := _advise_on_workload(line, position)):
-            raise UsageError(f"{operand}: there is no such file. {advice}")
 
 
 def _names_workload(operand: str) -> bool:

@@ -24,7 +24,11 @@ class WarningCommand(TyperCommand):
             reject_implied_flags(str(self.name), args)
             self._require_commas(args)
             self._check_operands(args)
-            self._require_two_arguments(args)
+            if self.name == "diff" and (split := split_versions(args)) != args:
+                command = f"{format_program()} diff {shlex.join(split)}"
+                raise UsageError(
+                    f"`lab diff` takes two versions as separate arguments, with only a space between them:\n  {command}"
+                )
         rest = super().parse_args(ctx, list(args))
         if ctx.resilient_parsing:
             return rest
@@ -46,13 +50,6 @@ class WarningCommand(TyperCommand):
         if joined != args:
             command = f"{format_program()} {shlex.join([str(self.name), *joined])}"
             raise UsageError(f"a list needs commas between its items, and no spaces:\n  {command}")
-
-    def _require_two_arguments(self, args: list[str]) -> None:
-        if self.name == "diff" and (split := split_versions(args)) != args:
-            command = f"{format_program()} diff {shlex.join(split)}"
-            raise UsageError(
-                f"`lab diff` takes two versions as separate arguments, with only a space between them:\n  {command}"
-            )
 
     def _check_operands(self, args: list[str]) -> None:
         """After an unknown option, nobody can tell its value from an operand. The parser then names the option."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -10,10 +9,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from lab.cli import installed
-from lab.cli.options import run as run_options
-from lab.cli.options.providers import NodeFlags, add_node_flags
-from lab.cli.options.results import FolderArgument
-from lab.cli.options.run import Flags
+from lab.cli.options.run import Flags, take_flags
 from lab.cli.run.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.setup import set_verbose
 from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes
@@ -28,37 +24,8 @@ if TYPE_CHECKING:
     from lab.runner.plan import Plan
 
 
-@add_node_flags()
-def run(
-    folder: FolderArgument = None,
-    *,
-    versions: run_options.VersionsOption = None,
-    stages: run_options.StagesOption = None,
-    quick: run_options.QuickOption = False,
-    missing: run_options.MissingOption = False,
-    results: run_options.ResultsOption = None,
-    preset: run_options.PresetOption = None,
-    gate: run_options.GateOption = None,
-    gate_leg: run_options.GateLegOption = None,
-    path: run_options.PathOption = None,
-    junit: run_options.JunitOption = None,
-    dry_run: run_options.DryRunOption = False,
-    quiet: run_options.QuietOption = False,
-    verbose: run_options.VerboseOption = False,
-    as_json: run_options.JsonOption = False,
-    reps: run_options.RepsOption = None,
-    order: run_options.OrderOption = "alternate",
-    seed: run_options.SeedOption = None,
-    nodes: NodeFlags,
-    parallel: run_options.ParallelOption = None,
-    keep: run_options.KeepOption = "never",
-    distro: run_options.DistroOption = None,
-    max_cost: run_options.MaxCostOption = None,
-    artifacts: run_options.ArtifactsOption = None,
-    dask: run_options.DaskOption = None,
-    github: run_options.GithubOption = False,
-    counted_elsewhere: run_options.CountedElsewhereOption = False,
-) -> int:
+@take_flags
+def run(flags: Flags) -> int:
     """Measure what versions of Kubernetes do to the experiment's pods, on temporary nodes.
 
     Examples:
@@ -75,16 +42,16 @@ def run(
       5  a node failed
       6  a node was left behind
     """
-    return _execute(Flags.from_arguments(locals()), nodes)
+    return _execute(flags)
 
 
-@functools.wraps(run, assigned=("__annotations__",))
-def plan(**arguments: Any) -> int:
+@take_flags
+def plan(flags: Flags) -> int:
     """Show what `lab run` would do with the same options: versions, stages, minutes, cost."""
-    return run(**{**arguments, "dry_run": True})
+    return _execute(replace(flags, dry_run=True))
 
 
-def _execute(flags: Flags, nodes: NodeFlags) -> int:
+def _execute(flags: Flags) -> int:
     from lab.cli.run.report import RunReport, write_junit
     from lab.runner.estimate import check_cost, estimate_cost
     from lab.runner.run import run_plan
@@ -93,7 +60,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
 
     console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
-    requested, lab = make_plan(flags, nodes)
+    requested, lab = make_plan(flags)
     validate_settings(requested, lab)
     standings = assess_plan(requested, lab) if flags.missing else []
     reused = list_reusable(standings)
@@ -101,8 +68,8 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     pending = drop_measured(requested, reused)
     require_releases(pending, lab)
     cost = estimate_cost(pending, lab)
-    _show_plan(describe_rental(cost, nodes) + describe(pending, lab, cost, missing), pending, lab, flags)
-    report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)
+    _show_plan(describe_rental(cost, flags.nodes) + describe(pending, lab, cost, missing), pending, lab, flags)
+    report = RunReport(plan=requested, lab=lab, flags=flags)
     try:
         check_cost(cost, flags.max_cost)
     except UsageError as error:

@@ -7,9 +7,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from lab.cli import run_again
-from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
+from lab.cli.run_again import format_run
 from lab.core.model import Cell, LabError, ParseError
 from lab.observe.starvation import Waits
 from lab.report.omissions import describe_stages
@@ -32,7 +31,6 @@ class RunEnding:
     plan: Plan
     lab: Lab
     flags: Flags
-    nodes: NodeFlags
     readings: Sequence[Reading]
 
     def describe_progress(self) -> list[str]:
@@ -58,10 +56,11 @@ class RunEnding:
         names = {stage for _, stage in unfinished}
         stages = [stage.name for stage in self.plan.stages if stage.name in names]
         flags = self.flags
+        provider = self.lab.provider.name
         if not flags.is_remote and any(map(_was_starved_beside_others, self.readings)):
             flags = replace(flags, parallel=1)
         # The JUnit file of these stages would replace one with the failures of the others.
-        repetition = self._format_command(replace(flags, stages=[",".join(stages)], junit=None))
+        repetition = format_run(replace(flags, stages=[",".join(stages)], junit=None), provider)
         if flags.quick or not all(reading.is_counted for reading in self.readings):
             # --missing reuses only attempts that count.
             return [f"Next: {advice}", repetition]
@@ -70,16 +69,13 @@ class RunEnding:
         lines = describe_stages("Your earlier results still count for", earlier)
         if earlier == unfinished:
             return [*lines, f"To replace them anyway, run: {repetition.strip()}"]
-        return [*lines, f"Next: {advice}", self._format_command(replace(flags, missing=True))]
+        return [*lines, f"Next: {advice}", format_run(replace(flags, missing=True), provider)]
 
     def advise_cost(self, dollars: float) -> list[str]:
         """Return the lines with the command whose ``--max-cost`` allows this estimate."""
         limit = math.ceil(dollars * 100) / 100
-        command = self._format_command(replace(self.flags, max_cost=limit))
+        command = format_run(replace(self.flags, max_cost=limit), self.lab.provider.name)
         return [f"Next: if you accept about ${limit:.2f}, raise the limit.", command]
-
-    def _format_command(self, flags: Flags) -> str:
-        return run_again.format_run(flags, self.nodes, self.lab.provider.name)
 
     def _find_reusable(self) -> set[tuple[Cell, str]]:
         # The run may have ended because its provider cannot be reached.

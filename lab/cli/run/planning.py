@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from lab.runner.plan import Plan
 
 
-def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Plan, Lab]:
+def make_plan(flags: Flags, *, warns: bool = True) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags. ``warns`` is about real images."""
     from lab.cli.mistakes.cells import check_gate_spelling, list_stored_versions
     from lab.experiment.loading import find_experiment
@@ -38,7 +38,7 @@ def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Pl
     if warns and experiment.node.real_images:
         warn_about_real_images(flags.artifacts)
     preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
-    provider = _choose_provider(flags, nodes, experiment)
+    provider = _choose_provider(flags, experiment)
     distro = choose_distro(provider, flags.distro)
     check_provider(provider, distro, experiment, flags.parallel)
 
@@ -56,37 +56,33 @@ def make_plan(flags: Flags, nodes: NodeFlags, *, warns: bool = True) -> tuple[Pl
     cells = make_cells(open_releases(), distro, ",".join(versions or preset.versions), gates, legs)
 
     size = experiment.node
-    options = nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
+    options = flags.nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
     check_gate_spelling(cells, lab.claims.claims)
     return _build_plan(cells, stages, flags, preset, lab), lab
 
 
-def _choose_provider(flags: Flags, nodes: NodeFlags, experiment: Experiment) -> type[Provider]:
+def _choose_provider(flags: Flags, experiment: Experiment) -> type[Provider]:
     from lab.nodes import load_provider
 
     if flags.dask and flags.github:
         raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.is_remote:
-        _reject_local_flags(flags, nodes)
+        unsupported = [flag for flag in flags.nodes.list_flags() if flag != "--provider local"]
+        if flags.parallel is not None:
+            unsupported.append("--parallel")
+        if flags.keep != "never":
+            unsupported.append("--keep")
+        if unsupported:
+            raise UsageError(f"remote workers use one temporary local node at a time: remove {', '.join(unsupported)}")
         if experiment.node.real_images:
             raise UsageError("real images need a node on this machine: remove --dask or --github")
         # Remote workers use their own local nodes.
         return load_provider("local")
-    provider = nodes.choose()
+    provider = flags.nodes.choose()
     # Even a plan inspects this machine. The other checks follow when a node is needed.
     preflight.require([preflight.check_system(provider.is_local)])
     return provider
-
-
-def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
-    unsupported = [flag for flag in nodes.list_flags() if flag != "--provider local"]
-    if flags.parallel is not None:
-        unsupported.append("--parallel")
-    if flags.keep != "never":
-        unsupported.append("--keep")
-    if unsupported:
-        raise UsageError(f"remote workers use one temporary local node at a time: remove {', '.join(unsupported)}")
 
 
 def _split_values(texts: Sequence[str] | None) -> list[str]:

@@ -9,7 +9,6 @@ from pathlib import Path
 import typer
 
 from lab.cli import closing, run_again
-from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
 from lab.cli.reader import Reader, Refusal
 from lab.cli.results import serialize_verdicts
@@ -53,7 +52,6 @@ class RunReport:
     plan: Plan
     lab: Lab
     flags: Flags
-    nodes: NodeFlags
 
     def show(self, reused: Sequence[Attempt]) -> int:
         """Print the results and write the summary. Return the exit code of this run's verdicts."""
@@ -86,7 +84,7 @@ class RunReport:
 
     def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
         """Return the ending of this run, if it has stored or reused these attempts."""
-        return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, nodes=self.nodes, readings=readings)
+        return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings)
 
     def _say(self, text: str) -> None:
         if self.flags.as_json:
@@ -111,7 +109,7 @@ class RunReport:
             self._show_run(alone, News(), ending, reused)
             self._show_lines(next_step or self._suggest_next_step())
             return
-        run = run_again.FinishedRun(nodes=self.nodes, attempts=readings)
+        run = run_again.FinishedRun(readings)
         reader = Reader(self.lab.experiment, self.flags, run, is_validated=True)
         try:
             analyses, grid = update_summary(reader, self.lab.store)
@@ -177,7 +175,7 @@ class RunReport:
         if reused:
             self._say(f"--missing reused {count(len(reused), 'result')} of earlier runs.")
         if not self.plan.options.quick:
-            for reason in _list_exclusion_reasons(readings):
+            for reason in dict.fromkeys(reason for reading in readings for reason in reading.exclusion_reasons):
                 self._say(f"Not counted: {reason}.")
         elif readings:
             self._say(f"A quick run does not count. Raw output: {self.lab.store.root / '_smoke'}")
@@ -281,19 +279,8 @@ def write_junit(analyses: Sequence[Analysis], plan: Plan, file: Path | None) -> 
     """Write the verdicts of a run, and an error for every stage of its plan that has no result."""
     if not file:
         return
-    attempts: list[Reading] = []
-    for analysis in analyses:
-        attempts += analysis.group.attempts
+    attempts = [attempt for analysis in analyses for attempt in analysis.group.attempts]
     write_atomically(file, render_junit(analyses, list_unmeasured(attempts, plan)))
-
-
-def _list_exclusion_reasons(readings: Sequence[Reading]) -> list[str]:
-    reasons = []
-    for reading in readings:
-        for reason in reading.exclusion_reasons:
-            if reason not in reasons:
-                reasons.append(reason)
-    return reasons
 
 
 def _show_stage(analysis: Analysis, stage: str) -> None:

@@ -64,17 +64,14 @@ USE_REAL_IMAGES = "set real_images = true in [node]"
 USE_YOUR_CLUSTER = "confirm the answer on a cluster that has them"
 
 
-def _runs_own_program(pod: EditedPod) -> bool:
-    return "image-and-command" not in pod.effects
-
-
 def _affect_programs(
     action: str, remedy: str, applies: Callable[[EditedPod], bool] = lambda pod: True
 ) -> tuple[Decision, ...]:
     """Declare a change that ``exec`` sees, and that the pod's own program may fail on, but the lab's does not."""
 
     def applies_to_own_program(pod: EditedPod) -> bool:
-        return _runs_own_program(pod) and applies(pod)
+        runs_own_program = "image-and-command" not in pod.effects
+        return runs_own_program and applies(pod)
 
     return (
         Decision(values=COMMAND_VALUES, action=action, remedy=remedy, applies=applies),

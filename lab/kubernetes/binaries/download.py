@@ -83,7 +83,10 @@ class Downloader:
         ``checksums_url`` has either the SHA-256 alone or the output of sha256sum.
         """
         name = url.rpartition("/")[2]
-        expected = _find_checksum(self.fetch_text(checksums_url), name)
+        checksums = self.fetch_text(checksums_url)
+        pattern = rf"^([0-9a-f]{{64}})(?: [ *]?{re.escape(name)})?\s*$"
+        match = re.search(pattern, checksums, re.MULTILINE)
+        expected = match[1] if match else None
         if expected is None:
             raise DownloadError(f"{checksums_url} has no checksum for {name}")
         if target.exists() and compute_sha256(target) == expected:
@@ -114,12 +117,6 @@ class Downloader:
                     raise failure from error
             self._progress(f"{failure}; retrying in {delay_s:g} s")
             time.sleep(delay_s)
-
-
-def _find_checksum(checksums: str, name: str) -> str | None:
-    pattern = rf"^([0-9a-f]{{64}})(?: [ *]?{re.escape(name)})?\s*$"
-    match = re.search(pattern, checksums, re.MULTILINE)
-    return match[1] if match else None
 
 
 def _request(method: str, url: str) -> bytes:

@@ -25,17 +25,13 @@ FIRST_RELIABLE_MINOR = 25
 def choose_release(text: str, releases: Releases, note: Progress) -> str:
     """Return the version of a cell. ``note`` is told of a choice that the user cannot predict."""
     if "/" in text:
-        return _register_folder(Path(text), releases)
+        # A complete build gets the version that it has in `lab run`.
+        is_complete = all(Path(text, name).is_file() for name in KUBERNETES.components)
+        return releases.register_build(Path(text), KUBERNETES if is_complete else API_SERVER)
     version = complete_version(text, "upstream")
     if MINOR.fullmatch(version):
         return _choose_patch(version, releases, note)
     return find_version(remove_vendor_suffix(text, note))
-
-
-def _register_folder(folder: Path, releases: Releases) -> str:
-    """A complete build gets the version that it has in `lab run`."""
-    is_complete = all((folder / name).is_file() for name in KUBERNETES.components)
-    return releases.register_build(folder, KUBERNETES if is_complete else API_SERVER)
 
 
 def _choose_patch(minor: str, releases: Releases, note: Progress) -> str:

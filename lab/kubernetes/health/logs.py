@@ -33,7 +33,12 @@ def collect_logs(node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str
             yield path.name, path.read_text(errors="replace")
     yield from _collect_node_logs(node)
     if cluster is not None:
-        yield from _collect_objects(cluster)
+        for kind in ("pods", "events", "nodes"):
+            try:
+                text = cluster.kubectl.call("get", kind, "-A", "-o", "json", timeout_s=20).stdout
+            except LabError as error:
+                text = f"{error}\n"
+            yield f"{kind}.json", text
 
 
 def _collect_node_logs(node: Node) -> Iterator[tuple[str, str]]:
@@ -48,12 +53,3 @@ def _collect_node_logs(node: Node) -> Iterator[tuple[str, str]]:
             text = f"{error}\n"
         if text:
             yield name, text
-
-
-def _collect_objects(cluster: Cluster) -> Iterator[tuple[str, str]]:
-    for kind in ("pods", "events", "nodes"):
-        try:
-            text = cluster.kubectl.call("get", kind, "-A", "-o", "json", timeout_s=20).stdout
-        except LabError as error:
-            text = f"{error}\n"
-        yield f"{kind}.json", text

@@ -38,7 +38,10 @@ class ApiServer:
         binaries = releases.get_api_server(cell.version)
         (port,) = find_free_ports(1)
         url = f"https://127.0.0.1:{port}"
-        self._write_credentials(url)
+        keys = Pki.make()
+        self._folder.mkdir(mode=0o700)
+        for name, text in {**keys.texts, folders.KUBECONFIG.name: keys.kubeconfig(url, "admin")}.items():
+            (self._folder / name).write_text(text)
         gates = select_known_gates(cell, "apiserver", make_gate_lister(binaries, cell, GATE_PROGRAMS))
         flags = format_apiserver_flags(self._folder, port, user_access=False, isolated=False)
         self._start("etcd", releases.get(ETCD, KNOWN["etcd"])["etcd"], format_etcd_flags(self._folder))
@@ -49,12 +52,6 @@ class ApiServer:
         self._api = Api(url, self._folder)
         argv = (str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache")
         self.kubectl = Kubectl(host=LocalHost(), argv=argv, kubeconfig=str(folder / folders.KUBECONFIG), api=self._api)
-
-    def _write_credentials(self, url: str) -> None:
-        keys = Pki.make()
-        self._folder.mkdir(mode=0o700)
-        for name, text in {**keys.texts, folders.KUBECONFIG.name: keys.kubeconfig(url, "admin")}.items():
-            (self._folder / name).write_text(text)
 
     def _start(self, name: str, binary: Path, flags: Sequence[str]) -> None:
         log = self._folder / f"{name}.log"

@@ -223,12 +223,8 @@ class Installation:
         gated = [component for component in ("scheduler", "controller-manager") if self._gates[component]]
         ports = find_free_ports(len(gated))
         self._metrics_ports = dict(zip(gated, ports, strict=True))
-        self._start_scheduler()
+        self._start_component("scheduler", format_scheduler_flags(self._folder, self._metrics_ports.get("scheduler")))
         self._start_controller_manager()
-
-    def _start_scheduler(self) -> None:
-        flags = format_scheduler_flags(self._folder, self._metrics_ports.get("scheduler"))
-        self._start_component("scheduler", flags)
 
     def _start_controller_manager(self) -> None:
         flags = format_controller_manager_flags(

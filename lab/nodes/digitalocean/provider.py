@@ -424,7 +424,8 @@ def _wait_for_address(resources: Resources, droplet_id: str | int) -> str:
 
     def probe() -> tuple[str | None, str]:
         droplet = resources.client.find(f"droplets/{droplet_id}", "droplet") or {}
-        ip = _find_public_ip(droplet)
+        networks = droplet.get("networks", {}).get("v4", [])
+        ip = next((network["ip_address"] for network in networks if network["type"] == "public"), None)
         status = droplet.get("status", "not found")
         location = ip or "no public address"
         state = f"{status}, {location}"
@@ -433,11 +434,6 @@ def _wait_for_address(resources: Resources, droplet_id: str | int) -> str:
         return ip, state
 
     return wait_until(f"droplet {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
-
-
-def _find_public_ip(droplet: JSON) -> str | None:
-    networks = droplet.get("networks", {}).get("v4", [])
-    return next((network["ip_address"] for network in networks if network["type"] == "public"), None)
 
 
 def _wait_for_ssh(host: SshHost, allowed: str) -> None:

@@ -55,11 +55,6 @@ def _get_id(resource: JSON) -> str | int:
     return resource_id
 
 
-def _is_caused_by_lag(error: ApiError, kind: ResourceKind) -> bool:
-    message = str(error).lower()
-    return error.status == UNPROCESSABLE and any(part in message for part in kind.lag_messages)
-
-
 def _build_refusal(error: ApiError, scope: str) -> ProviderRefusal:
     """Return the error that stops the run, because every cell would send the same rejected request."""
     message = str(error).rstrip(".")
@@ -139,7 +134,8 @@ class Resources:
                     raise
                 # The cleanup looks for a rejected resource once, and does not wait for it.
                 self._record(kind, CreationRequest())
-                if _is_caused_by_lag(error, kind):
+                names_lag = any(part in str(error).lower() for part in kind.lag_messages)
+                if error.status == UNPROCESSABLE and names_lag:
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
             return _get_id(resource), ""

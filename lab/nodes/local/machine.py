@@ -83,15 +83,12 @@ def start_user_mode(
     (folder / "disk.raw").symlink_to(disk.disk.absolute())
     kernel_end, network_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with kernel_end, network_end:
-        plug = _start_network(folder, vde_plug, port, network_end.fileno())
+        socket_fd = network_end.fileno()
+        slirp = f"slirp:///v4/tcpfwd=127.0.0.1:{port}:{network.NODE_ADDRESS}:22"
+        argv = [*vde_plug, f"seqpacket://{socket_fd}", slirp]
+        plug = processes.start(argv, folder=folder, log=folder / "network.log", pass_fds=(socket_fd,))
         kernel = _start_kernel(folder, linux, options, kernel_end.fileno())
     return [kernel, plug]
-
-
-def _start_network(folder: Path, vde_plug: Sequence[str], port: int, socket_fd: int) -> subprocess.Popen[bytes]:
-    slirp = f"slirp:///v4/tcpfwd=127.0.0.1:{port}:{network.NODE_ADDRESS}:22"
-    argv = [*vde_plug, f"seqpacket://{socket_fd}", slirp]
-    return processes.start(argv, folder=folder, log=folder / "network.log", pass_fds=(socket_fd,))
 
 
 def _start_kernel(folder: Path, linux: Path, options: NodeOptions, socket_fd: int) -> subprocess.Popen[bytes]:

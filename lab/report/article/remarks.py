@@ -72,7 +72,10 @@ def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:
     """Say how the setup differs and how values are compared. ``cells`` are those of the tables."""
     findings = [finding for finding in list_findings(analysis, cells) if finding.topic]
     if not findings:
-        return _describe_unreadable_file(analysis)
+        _, error = article_values.load()
+        if error and article.get_subject(analysis.claims):
+            return "The article's values are left out, because `results/published.toml` is missing or invalid."
+        return ""
     sentences = [_describe_setup(analysis, findings), _describe_versions(cells), RULE]
     if not all(outcome.published for finding in findings for outcome in finding.outcomes):
         sentences.append(f"`{PLACEHOLDER}`: the article gives no value.")
@@ -96,13 +99,6 @@ def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
     if not ratios:
         return ""
     return f"The article missed the same prediction: it measured {article_values.format_range(ratios, '{:.1%}')}."
-
-
-def _describe_unreadable_file(analysis: Analysis) -> str:
-    _, error = article_values.load()
-    if error and article.get_subject(analysis.claims):
-        return "The article's values are left out, because `results/published.toml` is missing or invalid."
-    return ""
 
 
 def _describe_setup(analysis: Analysis, findings: Sequence[Finding]) -> str:

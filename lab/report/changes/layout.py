@@ -137,7 +137,9 @@ def _write_brief_entry(entry: ChangeEntry, layout: Layout) -> Iterator[Line]:
     if entry.effect is Effect.SETTING:
         yield Line(title, 1)
     elif entry.effect is Effect.DEFAULT:
-        yield Line(f"{title} where it is not set ({_count_members(entry, example)})", 1)
+        owners = {owner for owner, _ in entry.members}
+        who = example.owner.name if len(owners) == 1 else count(len(owners), example.owner.noun)
+        yield Line(f"{title} where it is not set ({who})", 1)
     elif entry.effect in _ON_ONE_LINE:
         yield Line(f"{title}, in {where}", 1)
     else:
@@ -164,11 +166,6 @@ def _write_marked_title(entry: ChangeEntry, example: Change, layout: Layout) -> 
     versions = ", ".join(dict.fromkeys(version for _, version in entry.members))
     remarks = [f"(on {versions})" if versions and entry.effect is Effect.SETTING else "", layout.mark(example.quantity)]
     return " ".join(filter(None, [title, *remarks, TIMED if entry.is_timed else ""]))
-
-
-def _count_members(entry: ChangeEntry, example: Change) -> str:
-    owners = {owner for owner, _ in entry.members}
-    return example.owner.name if len(owners) == 1 else count(len(owners), example.owner.noun)
 
 
 def _cite(change: Change) -> str:

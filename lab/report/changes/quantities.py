@@ -153,7 +153,9 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
     is_repeated = len(left) > 1 and len(right) > 1
     if is_repeated and _do_ranges_overlap(left, right):
         return "slight"
-    if _are_near(median(left), median(right), rule):
+    distance = abs(median(left) - median(right))
+    magnitude = max(abs(median(left)), abs(median(right)))
+    if distance < SLIGHT * magnitude or distance <= rule.noise:
         return "slight"
     is_single_timing = unit == "s" and not rule.noise and not is_repeated
     return "slight" if is_single_timing else "changed"
@@ -183,12 +185,6 @@ def _do_ranges_overlap(left: Sequence[float], right: Sequence[float]) -> bool:
     start = max(min(left), min(right))
     end = min(max(left), max(right))
     return start <= end
-
-
-def _are_near(left: float, right: float, rule: Rule) -> bool:
-    distance = abs(left - right)
-    magnitude = max(abs(left), abs(right))
-    return distance < SLIGHT * magnitude or distance <= rule.noise
 
 
 def get_numbers(points: Sequence[Point]) -> list[float]:

@@ -62,7 +62,8 @@ def _estimate_alone(times: Sequence[float], attempt: Reading) -> list[float]:
     """Return the least that each time may have been on cores of its own. Without samples, the schedule decides."""
     if losses := _read_losses(attempt):
         return [time_s - _find_largest_loss_s(losses, time_s) for time_s in times]
-    nodes = attempt.extra.get("side_by_side", 1) if _get_provider(attempt) == "local" else 1
+    is_local = attempt.environment.must_agree.get("provider", "local") == "local"
+    nodes = attempt.extra.get("side_by_side", 1) if is_local else 1
     return [time_s / nodes for time_s in times]
 
 
@@ -118,10 +119,6 @@ def _add_up(losses: Sequence[Loss], start_s: float, end_s: float) -> float:
         if overlap_s > 0:
             lost_s += loss.lost_s * overlap_s / (loss.end_s - loss.start_s)
     return lost_s
-
-
-def _get_provider(attempt: Reading) -> str:
-    return attempt.environment.must_agree.get("provider", "local")
 
 
 def describe(quantities: Sequence[Quantity]) -> str:

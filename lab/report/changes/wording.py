@@ -65,7 +65,7 @@ def write_title(entry: ChangeEntry, example: Change) -> str:
         old, new = read_numbers(example)
         verb = "rises" if (new or 0) > (old or 0) else "falls"
         return f"{name} {verb}, at most {f' {ARROW} '.join(_format_sides(example))}"
-    before, after = _format_ranges(entry)
+    before, after = _abbreviate(_format_range(entry, 0), _format_range(entry, 1))
     if entry.effect is Effect.LIMITS and example.quantity.answer and ABSENT in (before, after):
         return f"{name} is now added ({after})" if before == ABSENT else f"{name} is no longer added (was {before})"
     return f"{name}: {before} {ARROW} {after}"
@@ -74,11 +74,6 @@ def write_title(entry: ChangeEntry, example: Change) -> str:
 def _format_sides(change: Change) -> tuple[str, str]:
     unit = change.quantity.unit
     return format_points(change.a, unit), format_points(change.b, unit)
-
-
-def _format_ranges(entry: ChangeEntry) -> tuple[str, str]:
-    """Return the value of each side, or its lowest and highest one."""
-    return _abbreviate(_format_range(entry, 0), _format_range(entry, 1))
 
 
 def _format_range(entry: ChangeEntry, side: int) -> str:

@@ -34,7 +34,8 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
     """
     options = [_list_options(name, results, read) for name in names]
     pairs = list(product(*options))
-    if not _name_same_results(options):
+    measurements = [[side.measurements for side, _ in of_name] for of_name in options]
+    if any(other != measurements[0] for other in measurements):
         pairs = [pair for pair in pairs if not _is_with_itself(pair)] or pairs
     for pair in pairs:
         is_own = not any(side.is_reference or side.is_published for side, _ in pair)
@@ -43,11 +44,6 @@ def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Seque
         if is_own and is_alike and set.intersection(*stages):
             return [side for side, _ in pair]
     return [side for side, _ in pairs[0]]
-
-
-def _name_same_results(options: Sequence[Sequence[Option]]) -> bool:
-    first, *others = ([side.measurements for side, _ in of_name] for of_name in options)
-    return all(other == first for other in others)
 
 
 def _is_with_itself(pair: Sequence[Option]) -> bool:

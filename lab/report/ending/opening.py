@@ -14,7 +14,9 @@ def format_opening(analysis: Analysis) -> str:
     If no headline describes one, return the answer of the summary. That answer may be good news about another value,
     so there is no opening if an effect is bad and a claim did not hold.
     """
-    for view in (analysis, *_focus_on_gates(analysis)):
+    by_gates = group_pairs((cell.changes, cell) for cell in analysis.gated_cells)
+    gated = [replace(analysis, focus=cells) for cells in by_gates.values()]
+    for view in (analysis, *gated):
         if headline := _find_bad_news(view):
             return format_first_sentence(headline)
     has_bad_effect = any(row.has_bad_value for row in analysis.effects(analysis.group.cells))
@@ -23,12 +25,6 @@ def format_opening(analysis: Analysis) -> str:
     if analysis.title() == analysis.count():
         return ""
     return format_answer(analysis)
-
-
-def _focus_on_gates(analysis: Analysis) -> list[Analysis]:
-    """Return an analysis for each set of changed feature gates, whose headlines describe those cells."""
-    by_gates = group_pairs((cell.changes, cell) for cell in analysis.gated_cells)
-    return [replace(analysis, focus=cells) for cells in by_gates.values()]
 
 
 def _find_bad_news(analysis: Analysis) -> str:

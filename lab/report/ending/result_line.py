@@ -32,15 +32,12 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
     counts = _count_exceptions(exceptions, len(reading.judgements))
     if reading.problem:
         return f"the {reading.stage} stage failed with {counts or 'no result'}."
-    counts = counts or _count_held(reading.judgements)
+    if not counts:
+        counts = f"{count(len(reading.judgements), 'claim')} held" if reading.judgements else "no claims"
     if warnings := sum(bool(judgement.warning) for judgement in reading.judgements):
         counts += f", {warnings} with a warning"
     finding = _state_finding(reading, claims, exceptions) if reading.judgements else _describe_values(reading, labels)
     return " ".join(f"the {reading.stage} stage ended with {counts}. {finding}".split())
-
-
-def _count_held(judgements: Sequence[Judgement]) -> str:
-    return f"{count(len(judgements), 'claim')} held" if judgements else "no claims"
 
 
 def _count_exceptions(exceptions: Sequence[Judgement], total: int) -> str:

@@ -6,9 +6,8 @@ from itertools import product
 
 from rich.cells import cell_len
 
-from lab.claims.language import Claim
 from lab.core.markdown import strip_markup
-from lab.core.model import Judgement, Verdict
+from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
 from lab.report.tables.grids import Grid, split
@@ -58,11 +57,6 @@ def _to_plain_text(grid: Grid) -> TextTable:
     return [strip_markup(title) for title in header], plain_rows
 
 
-def _is_plain_miss(claim: Claim, judgement: Judgement) -> bool:
-    has_sentence = bool(claim.effect) and has_effect_if_missed(claim)
-    return judgement.verdict is Verdict.MISSED and has_sentence and not judgement.warning
-
-
 def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bool) -> TextTable:
     """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line.
 
@@ -78,7 +72,8 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
         versions_by_reason: dict[str, list[str]] = {}
         for cell, judgement in judgements.get(claim.id, {}).items():
             is_notable = verdict is not Verdict.HELD or judgement.warning
-            if not with_held and _is_plain_miss(claim, judgement):
+            has_sentence = judgement.verdict is Verdict.MISSED and claim.effect and has_effect_if_missed(claim)
+            if not with_held and has_sentence and not judgement.warning:
                 continue
             if judgement.verdict is verdict and (with_held or is_notable):
                 reason = f": {judgement.reason}" if with_values or is_notable else ""

@@ -20,16 +20,12 @@ def update_charts(folder: Path, analysis: Analysis) -> None:
     """Draw the charts that the summary shows, unless their files were drawn from the same attempts and labels."""
     for stage in list_charted_stages(analysis):
         file = folder / f"{stage}.svg"
-        marker = _format_marker(analysis, stage)
+        comparison = analysis.group.tables[stage]
+        attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
+        digest = sha256_json([attempts, list(analysis.labels.items())])
+        marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
         if file.is_file() and file.read_bytes().endswith(marker):
             continue
         from lab.report.pictures import render_file
 
         write_atomically(file, render_file(analysis, stage, "svg") + marker)
-
-
-def _format_marker(analysis: Analysis, stage: str) -> bytes:
-    comparison = analysis.group.tables[stage]
-    attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
-    digest = sha256_json([attempts, list(analysis.labels.items())])
-    return f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()

@@ -118,16 +118,12 @@ def list_facts(analysis: Analysis) -> list[str]:
     by_name = {name: [value] for name, value in analysis.group.facts.items()}
     for attempt in analysis.group.attempts:
         for name, value in attempt.environment.shown.items():
-            text = _format_fact(value)
+            is_sha256 = len(value) == 64
+            text = value[:12] if is_sha256 else _join_lines(value)
             values = by_name.setdefault(name, [])
             if text not in values:
                 values.append(text)
     return [f"{name}: {', '.join(values)}" for name, values in by_name.items()]
-
-
-def _format_fact(value: str) -> str:
-    is_sha256 = len(value) == 64
-    return value[:12] if is_sha256 else _join_lines(value)
 
 
 def list_excluded(result_grid: ResultGrid[Reading]) -> list[str]:

@@ -68,7 +68,11 @@ def find_difference(text: str, grid: ResultGrid[Reading], notes: str) -> str:
     written = set(_read_verdicts(text))
     if judgements != written:
         return _describe_verdicts(written - judgements, judgements - written)
-    edited = _list_edited_inputs(grid)
+    names: list[str] = []
+    for group in grid.groups:
+        for table in group.tables.values():
+            names += table.changes
+    edited = list(dict.fromkeys(names))
     if bool(edited) != bool(_CHANGED.search(text)):
         return f"the experiment's inputs have changed: {', '.join(edited) or 'they are those of the results again'}"
     return ""
@@ -82,14 +86,6 @@ def _describe_verdicts(before: set[_Judgement], now: set[_Judgement]) -> str:
     change = f"it was {old.get(first, 'absent')} and is {new.get(first, 'absent')}"
     text = f"the verdict of {claim} on {cell} differs: {change}"
     return f"{text}, and {len(others)} more differ" if others else text
-
-
-def _list_edited_inputs(grid: ResultGrid[Reading]) -> list[str]:
-    names: list[str] = []
-    for group in grid.groups:
-        for table in group.tables.values():
-            names += table.changes
-    return list(dict.fromkeys(names))
 
 
 def _read_attempts(text: str) -> set[_Attempt]:

@@ -296,8 +296,12 @@ class _Loader:
         for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
             for patch in _get_list(self._value, key):
                 self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
-        self._add_replacements()
-        self._add_transformers()
+        for source in list_mappings(self._value, "replacements"):
+            replacements = self._expand(source["path"]) if "path" in source else [source]
+            self._entry.patches.update(_find_replaced(replacements))
+        for obj in self._expand_list("transformers"):
+            if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
+                self._entry.patches.add(PatchTarget())
         self._add_generators()
         return self._entry
 
@@ -306,16 +310,6 @@ class _Loader:
             if _is_deciding(obj):
                 default_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
                 self._entry.patches.add(_read_target(get_mapping(patch, "target") or default_target))
-
-    def _add_replacements(self) -> None:
-        for source in list_mappings(self._value, "replacements"):
-            replacements = self._expand(source["path"]) if "path" in source else [source]
-            self._entry.patches.update(_find_replaced(replacements))
-
-    def _add_transformers(self) -> None:
-        for obj in self._expand_list("transformers"):
-            if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
-                self._entry.patches.add(PatchTarget())
 
     def _add_generators(self) -> None:
         charts = list_mappings(self._value, "helmCharts")

@@ -98,7 +98,8 @@ class ChartFinder:
     def find(self) -> FoundCharts:
         """Return the charts with their values, and the files that belong to them."""
         found = FoundCharts()
-        whole = [Path(os.path.normpath(path)).parent for path in self._list_chart_files()]
+        chart_files = [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
+        whole = [Path(os.path.normpath(path)).parent for path in chart_files]
         nested = [str(folder) for folder in whole if folder.parent.name == "charts" and folder.parent.parent in whole]
         outermost = [str(folder) for folder in whole if str(folder) not in nested]
         charts = self._open(self._list_folders(outermost, found))
@@ -135,9 +136,6 @@ class ChartFinder:
                 found.add_gap(variant.files[0].path, Gap.VALUES_UNUSED)
         used = {variant.name for variant in variants if variant.fit is not Fit.UNLIKELY}
         found.gaps = [part for part in found.gaps if part.file not in used]
-
-    def _list_chart_files(self) -> list[str]:
-        return [path for path, _ in self.listing.files.values() if os.path.basename(path) == CHART_FILE]
 
     def _open(self, folders: Sequence[str]) -> dict[str, Chart]:
         """Return the charts in some directories, without libraries and excluded ones."""

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from lab.core.model import EXIT_UNKNOWN, JSON, Cell, LabError
+from lab.core.model import EXIT_UNKNOWN, Cell, LabError
 from lab.experiment.loading import assemble_experiment
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
@@ -145,7 +145,9 @@ def _plan_group(
 ) -> Group:
     mode = trial.mode
     submitted = sorted([*workloads, *counted], key=lambda workload: workload.number) if counted else workloads
-    experiment = adhoc.build_experiment(submitted, folder, **_build_tables(trial))
+    tables = dict(trial.mode.build_tables(trial.chosen_size))
+    tables["node"] = {**tables["node"], "kernel_parameters": list(trial.flags.kernel_parameters)}
+    experiment = adhoc.build_experiment(submitted, folder, **tables)
     if trial.provider.is_local:
         experiment = keep_networks(experiment, is_kept=mode.keeps)
     experiment, kept_images = adhoc.add_archives(experiment, mode.archives, keep=mode.keeps)
@@ -174,11 +176,6 @@ def _plan_group(
     validate(plan, lab)
     stage_names = tuple(stage.name for stage in stages)
     return Group(workloads=workloads, plan=plan, lab=lab, stage_names=stage_names, counted=counted)
-
-
-def _build_tables(trial: Trial) -> dict[str, JSON]:
-    tables = trial.mode.build_tables(trial.chosen_size)
-    return tables | {"node": {**tables["node"], "kernel_parameters": list(trial.flags.kernel_parameters)}}
 
 
 def _mark_verdict(stage: Stage) -> Stage:

@@ -49,7 +49,12 @@ def set_up(flags: TryFlags, mode: Mode, nodes: Nodes) -> Trial:
     if mode.runs_images:
         preflight.require([preflight.check_system(is_local=True)])
         nodes.warn_about_real_images()
-    provider = _choose_provider(flags, mode, nodes)
+    provider = nodes.choose_provider()
+    if (flags.node_cpus or flags.node_memory_mib) and not provider.is_local:
+        raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
+    if mode.archives and not provider.is_local:
+        raise UsageError(f"--image-archive needs a local node: remove it, or provider {provider.name}")
+    preflight.require([preflight.check_system(provider.is_local)])
     releases = Releases(cache=nodes.cache, artifacts=flags.artifacts, progress=console.say)
     cells = _choose_cells(flags, mode, releases, choose_distro(provider))
     trial = Trial(flags=flags, mode=mode, nodes=nodes, provider=provider, releases=releases, cells=cells)
@@ -58,16 +63,6 @@ def set_up(flags: TryFlags, mode: Mode, nodes: Nodes) -> Trial:
     if any(trial.chosen_size):
         sizing.check_chosen(trial.chosen_size, trial.find_cpu_limit())
     return trial
-
-
-def _choose_provider(flags: TryFlags, mode: Mode, nodes: Nodes) -> type[Provider]:
-    provider = nodes.choose_provider()
-    if (flags.node_cpus or flags.node_memory_mib) and not provider.is_local:
-        raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
-    if mode.archives and not provider.is_local:
-        raise UsageError(f"--image-archive needs a local node: remove it, or provider {provider.name}")
-    preflight.require([preflight.check_system(provider.is_local)])
-    return provider
 
 
 def _choose_cells(flags: TryFlags, mode: Mode, releases: Releases, distro: str) -> tuple[Cell, ...]:

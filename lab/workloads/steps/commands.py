@@ -36,23 +36,19 @@ PATCH_REFUSAL = re.compile(
 def run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResult:
     """Run a command on the node or in a container. Its exit code is a result, whatever it is."""
     try:
-        return _run_command(ctx, action, timeout_s)
+        argv = ("sh", "-c", action.command) if isinstance(action.command, str) else tuple(action.command)
+        if action.pod is None:
+            result = ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False))
+            return ActionResult(command=result)
+        container = action.container or ctx.experiment.cases[action.pod].containers[0]
+        target = (ctx.experiment.name_pod(action.pod), "-n", NAMESPACE, "-c", container)
+        result = ctx.kubectl.call("exec", *target, "--", *argv, timeout_s=timeout_s, check=False)
+        return _read_exec(result)
     except WaitTimeout as error:
         raise WaitTimeout(
             f"the command did not end within {timeout_s:g} s: raise the step's deadline_s, or start it in the "
             "background with its output redirected"
         ) from error
-
-
-def _run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResult:
-    argv = ("sh", "-c", action.command) if isinstance(action.command, str) else tuple(action.command)
-    if action.pod is None:
-        result = ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False))
-        return ActionResult(command=result)
-    container = action.container or ctx.experiment.cases[action.pod].containers[0]
-    target = (ctx.experiment.name_pod(action.pod), "-n", NAMESPACE, "-c", container)
-    result = ctx.kubectl.call("exec", *target, "--", *argv, timeout_s=timeout_s, check=False)
-    return _read_exec(result)
 
 
 def _read_exec(result: Completed) -> ActionResult:

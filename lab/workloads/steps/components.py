@@ -35,7 +35,8 @@ def restart_components(ctx: StageContext, step: Step) -> tuple[ActionResult, Sta
     """Restart the components of a step. A kubelet that refuses to start stays stopped until a later step."""
     for component, change in list_restarts(step).items():
         if component == "containerd":
-            _restart_containerd(ctx, step)
+            command = Command(argv=("systemctl", "restart", "containerd"), timeout_s=max(step.deadline_s, 60))
+            start_units(ctx.host, command, ("containerd",))
         elif component == "apiserver":
             ctx = replace(ctx, cluster=ctx.cluster.swap(component, change, {}))
         else:
@@ -47,11 +48,6 @@ def restart_components(ctx: StageContext, step: Step) -> tuple[ActionResult, Sta
                 _wait_until_node_is_lost(ctx)
                 return ActionResult(exit=1, text=refusal.error), ctx
     return ActionResult(), ctx
-
-
-def _restart_containerd(ctx: StageContext, step: Step) -> None:
-    command = Command(argv=("systemctl", "restart", "containerd"), timeout_s=max(step.deadline_s, 60))
-    start_units(ctx.host, command, ("containerd",))
 
 
 def _restart_kubelet(ctx: StageContext, change: str, step: Step) -> StageContext:

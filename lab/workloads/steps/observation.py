@@ -222,7 +222,8 @@ def parse(raw: Raw) -> StepResults:
     waits = Waits.from_raw(raw)
     applied: set[str] = set()
     for number, step in enumerate(plan["steps"], start=1):
-        step_files = _select_step_files(raw, number)
+        prefix = f"{number}-"
+        step_files = {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
         files = lasting | step_files
         # The kernel log is the last file of a snapshot.
@@ -246,12 +247,6 @@ def parse(raw: Raw) -> StepResults:
     return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
 
 
-def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
-    """Return the files of a step, without its number in their names."""
-    prefix = f"{number}-"
-    return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
-
-
 def _parse_step(
     step: JSON, number: int, step_files: Raw, current: Raw, snapshot: Snapshot | None, waits: Waits
 ) -> StepResult:
@@ -260,7 +255,9 @@ def _parse_step(
     reader = TextReader.from_raw(current)
     default_problem = "" if answer else "the step was not taken"
     if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
-        snapshot = _drop_unlogged_kills(snapshot)
+        # The status also shows the kills before a step. Only those in its part of the kernel's log are its own.
+        logged = tuple(event for event in snapshot.events if event.kind is not Kind.OOM_KILL or event.source)
+        snapshot = replace(snapshot, events=logged)
     duration_s = float(step_files["duration.txt"]) if "duration.txt" in step_files else None
     timing_starvation = None
     if snapshot and duration_s:
@@ -280,12 +277,6 @@ def _parse_step(
         timing_starvation=timing_starvation,
         files=frozenset(file for file, text in step_files.items() if text),
     )
-
-
-def _drop_unlogged_kills(snapshot: Snapshot) -> Snapshot:
-    """The status also shows the kills before a step. Only those in its part of the kernel's log are its own."""
-    events = tuple(event for event in snapshot.events if event.kind is not Kind.OOM_KILL or event.source)
-    return replace(snapshot, events=events)
 
 
 def _describe_answer(answer: JSON | None) -> str | None:

@@ -43,7 +43,7 @@ class SettleWatch:
         """Return whether all pods have settled, and the states of the others. Raise PodsStuck if they will not."""
         pods = self._ctx.list_pods()
         now = time.monotonic()
-        states = _select_transient_states(pods)
+        states = {name: state for name, pod in pods.items() if (state := get_transient_state(pod))}
         blocked = {name: state for name, state in states.items() if state in (UNSCHEDULABLE, RESIZE_PENDING)}
         failing = self._find_failing({name: pods[name] for name in states if name not in blocked})
         failing |= _find_refused_resizes(pods)
@@ -93,11 +93,6 @@ class SettleWatch:
         node = self._ctx.kubectl.get("node", NODE)
         taints = node["spec"].get("taints", ())
         return any(taint["key"] == NOT_READY_TAINT for taint in taints)
-
-
-def _select_transient_states(pods: Mapping[str, JSON]) -> dict[str, str]:
-    states = {name: get_transient_state(pod) for name, pod in pods.items()}
-    return {name: state for name, state in states.items() if state}
 
 
 def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, Stuck]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 
 from lab.core.markdown import escape, table
 from lab.stages.common.values.tables import Labels
@@ -37,7 +37,8 @@ def format_upgrade_table(observation: StepResults, labels: Labels) -> str:
 
     pod_labels = [labels.get(name, name) for name in originals]
     header = ["after", *pod_labels, "new pods"]
-    restarts = escape(f"Restarted or recreated: {_describe_replaced(replaced)}.")
+    restarted = "; ".join(f"{pod} after {', '.join(titles)}" for pod, titles in replaced.items())
+    restarts = escape(f"Restarted or recreated: {restarted or 'none'}.")
     binaries = escape(f"Binaries (sha256): {_describe_binaries(steps.values())}.")
     return f"{table(header, rows)}\n\n{restarts}\n{binaries}\n"
 
@@ -54,11 +55,6 @@ def _describe_new_pods(step: str, pods: Mapping[str, PodSnapshot]) -> str:
         if name.endswith(suffix):
             states.append(f"{name.removesuffix(suffix)}: {pod.state}")
     return "; ".join(states) or "-"
-
-
-def _describe_replaced(replaced: Mapping[str, Sequence[str]]) -> str:
-    texts = [f"{pod} after {', '.join(titles)}" for pod, titles in replaced.items()]
-    return "; ".join(texts) or "none"
 
 
 def _describe_binaries(steps: Collection[StepResult]) -> str:

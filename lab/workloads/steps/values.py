@@ -132,11 +132,7 @@ def _list_killed_containers(state: Snapshot) -> tuple[str, ...] | None:
     kills = state.select(Kind.OOM_KILL)
     if any(event.container == UNKNOWN_CONTAINER for event in kills):
         return None
-    return tuple(_name_victim(event) for event in kills)
-
-
-def _name_victim(event: Event) -> str:
-    return f"{event.pod}/{event.container}" if event.container else event.pod
+    return tuple(f"{event.pod}/{event.container}" if event.container else event.pod for event in kills)
 
 
 def _list_preempted(state: Snapshot) -> list[str] | None:

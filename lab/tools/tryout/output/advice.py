@@ -95,7 +95,7 @@ def describe(title: str, answers: Mapping[str, PodAnswer]) -> str:
         version: shutdown.describe_problems(answer.pod, is_brief=is_brief) for version, answer in answers.items()
     }
     if sentence := _join_versions(problems):
-        sentences.append(f"{_capitalize(sentence)}.")
+        sentences.append(f"{sentence[0].upper()}{sentence[1:]}.")
     for answer in answers.values():
         sentences += [advice for _, advice in shutdown.list_problems(answer.pod, is_brief=is_brief) if advice]
     *_, newest = answers.values()
@@ -106,10 +106,6 @@ def describe(title: str, answers: Mapping[str, PodAnswer]) -> str:
 def _drop_times(answer: PodAnswer) -> PodAnswer:
     indications = tuple(replace(indication, elapsed_s=0) for indication in answer.assessment.indications)
     return replace(answer, assessment=replace(answer.assessment, indications=indications, ready_s=0))
-
-
-def _capitalize(text: str) -> str:
-    return f"{text[0].upper()}{text[1:]}"
 
 
 def _join_versions(texts: Mapping[str, str]) -> str:
