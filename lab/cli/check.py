@@ -36,7 +36,12 @@ def check(
     paths: Annotated[list[str], typer.Argument(hidden=True)],
     *,
     versions: Annotated[
-        str | None, typer.Option("--versions", metavar="A,B", help="Default: the two newest known.")
+        str | None,
+        typer.Option(
+            "--versions",
+            metavar="A,B",
+            help="Releases, minor versions or folders of binaries. Default: the two newest known.",
+        ),
     ] = None,
     namespace: Annotated[
         str | None, typer.Option("--namespace", "-n", metavar="NAME", help="Only this namespace.")

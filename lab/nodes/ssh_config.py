@@ -1,4 +1,8 @@
-"""Resolves `--host` with the user's ~/.ssh/config."""
+"""Resolves `--host` with the user's ~/.ssh/config.
+
+It reads HostName, Port, User, IdentityFile, UserKnownHostsFile and HostKeyAlias; Include needs ``ssh``. The command
+line takes precedence. ``StrictHostKeyChecking no`` is honoured only for loopback addresses.
+"""
 
 from __future__ import annotations
 

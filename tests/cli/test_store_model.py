@@ -44,7 +44,7 @@ GIT = {
     **{f"GIT_{role}_NAME": "T" for role in ("AUTHOR", "COMMITTER")},
     **{f"GIT_{role}_EMAIL": "t@example.org" for role in ("AUTHOR", "COMMITTER")},
 }
-UPGRADE = re.search(r"```sh\n(.*?)```", (ROOT / "docs/how-to/upgrade.md").read_text(), re.DOTALL)[1]
+UPGRADE = f"git fetch && sh '{ROOT}/scripts/upgrade-clone.sh'"
 COMMIT = "git add -A && git commit -q --allow-empty -m Work"
 
 people = st.sampled_from(["ann", "bob"])

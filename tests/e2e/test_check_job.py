@@ -42,9 +42,7 @@ def project() -> Iterator[Path]:
 
 def read_script() -> str:
     """Return the job's commands after the installation of its tools."""
-    manual = (ROOT / "docs/how-to/check-manifests.md").read_text()
-    block = re.search(r"```yaml\n(check-upgrade:.*?)```", manual, re.DOTALL)
-    tools, *commands = yaml.safe_load(block[1])["check-upgrade"]["script"]
+    tools, *commands = yaml.safe_load((ROOT / "examples/ci/gitlab.yml").read_text())["check-upgrade"]["script"]
     assert "uv" in tools.split()
     return re.sub(r"--versions \S+", "--versions 1.31,1.32", "\n".join(commands))
 
@@ -86,7 +84,7 @@ def test_the_job_fails_for_a_removed_api_version_and_names_its_successor(project
 
 @pytest.mark.parametrize("architecture", ["x86_64", "aarch64"])
 def test_every_package_has_a_wheel_for_the_images_of_the_manual(architecture: str, tmp_path: Path) -> None:
-    pages = "".join((ROOT / "docs/how-to" / name).read_text() for name in ("check-manifests.md", "scan-in-ci.md"))
+    pages = "".join((ROOT / name).read_text() for name in ("docs/how-to/check-manifests.md", "examples/ci/gitlab.yml"))
     images = set(re.findall(r"image: (\S+)", pages) + re.findall(r"(\S+) sh -c", pages))
     assert images == PLATFORMS.keys()
     uv = Path(install_packages(tmp_path / "tools", "uv"), "uv")

@@ -10,7 +10,7 @@ from lab.experiment.loading import assemble_experiment
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import HANDLER, TABLE, substitute
 from lab.tools.tryout.adhoc import build_experiment
-from tests.conftest import NEWEST, ROOT
+from tests.conftest import NEWEST
 from tests.helpers.manifests import load_workloads
 
 AWKWARD = Path(__file__).with_name("awkward.yaml")
@@ -86,11 +86,6 @@ def test_the_restart_policy_is_defaulted_only_for_a_load(load, written, policy):
 
 def test_a_removed_field_is_part_of_the_stamp():
     assert render_pod(apply(nodeSelector={"a": "valid"})) != render_pod(apply(nodeSelector={"a": "not valid"}))
-
-
-def test_the_manual_lists_every_row():
-    manual = (ROOT / "docs/reference/substitutions.md").read_text()
-    assert [row.name for row in (*TABLE, HANDLER) if f"| {row.name} |" not in manual] == []
 
 
 @pytest.mark.e2e

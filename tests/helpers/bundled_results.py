@@ -19,7 +19,7 @@ def list_attempts():
 def _load_attempts():
     attempts = [attempt for attempt in Store(ROOT / "results").attempts() if is_in_folder(attempt.path)]
     newest = max(attempt.run_id for attempt in attempts)
-    assert newest == LAST_RUN, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'
+    assert newest == LAST_RUN, "results/ was measured again: update LAST_RUN (see contributing/release.md)"
     return attempts
 
 

@@ -16,6 +16,7 @@ PAGES = [
     *MANUAL,
     *find_files(ROOT, "*.md"),
     *find_files(ROOT, "benchmarks/*.md"),
+    *find_files(ROOT, "contributing/*.md"),
     ROOT / "experiments/README.md",
     *find_files(ROOT, "experiments/*/CLAIM.md"),
     ROOT / "tests/README.md",

@@ -31,6 +31,7 @@ EARLIER = {
     "0.16.0": "d0b87f82",
     "0.16.1": "f82e5162",
     "0.16.2": "fa0fde86",
+    "0.17.0": "c120bc10",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER

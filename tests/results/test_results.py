@@ -114,7 +114,7 @@ def test_the_list_of_shipped_runs_is_complete():
 def test_no_bundled_attempt_is_superseded(bundled):
     newest = {(attempt.cell, attempt.stage): attempt for attempt in bundled}
     superseded = [attempt.place for attempt in bundled if attempt is not newest[attempt.cell, attempt.stage]]
-    assert not superseded, f"remove from results/, as 'Make a release' in CONTRIBUTING.md says: {' '.join(superseded)}"
+    assert not superseded, f"remove from results/, as contributing/release.md says: {' '.join(superseded)}"
 
 
 def test_every_bundled_attempt_has_a_run_record_and_no_record_is_left_over(bundled):

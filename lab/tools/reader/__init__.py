@@ -18,4 +18,7 @@ For this folder::
 With ``is_exhaustive``, it also builds ``base`` and renders ``values-prod.yaml``, and each object has a key such as
 ``deploy/prod/kustomization.yaml: apps/Deployment shop/web 1``. :func:`.file_parts.read_parts` returns all objects.
 :mod:`lab.tools.pods` finds the workloads in the same texts, one at a time, because an export can have a gigabyte.
+
+`lab check` and `lab try` name a release after its chart, and give helm the API versions of the server. `lab scan` and
+`lab why` leave helm its ``release-name`` and its own list, and list only the skipped input that could create a pod.
 """

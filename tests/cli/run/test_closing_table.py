@@ -97,7 +97,7 @@ def test_scripts_that_the_installation_does_not_use_get_one_warning(scripts, nod
 def test_the_list_of_shipped_scripts_is_current():
     shipped = node_scripts.read_scripts()
     assert set(node_scripts.SHIPPED.read_text().split()[1::2]) == shipped.keys()
-    assert not node_scripts.find_edited(shipped), "see 'Change what a stage does' in CONTRIBUTING.md"
+    assert not node_scripts.find_edited(shipped), "see 'Change what a stage does' in contributing/stages.md"
 
 
 def test_the_summary_asks_for_a_commit_before_a_new_claim_is_measured(experiment, measured, capfd):

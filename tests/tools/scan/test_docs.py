@@ -19,7 +19,7 @@ from lab.tools.cluster import client as live
 from tests.cli.test_accounting import EMPTY_BLOCK, pod, run, write
 
 ROOT = Path(__file__).resolve().parents[3]
-TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan-and-why.md", "how-to/scan-in-ci.md"))
+TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan-and-why.md", "how-to/ci.md"))
 
 
 def blocks():
@@ -44,13 +44,14 @@ def test_the_hooks_that_are_shown_exist():
 
 def read_job(system):
     """Return the scan commands of a CI job, and the report that it uploads."""
+    jobs = yaml.safe_load((ROOT / f"examples/ci/{system.lower()}.yml").read_text())
     if system == "GitLab":
-        [job] = [block["scan"] for block in blocks() if "scan" in block]
+        job = jobs["scan"]
         assert job["artifacts"]["when"] == "always"
         commands = job["script"]
         report = job["artifacts"]["reports"]["codequality"]
     else:
-        [steps] = [block["jobs"]["scan"]["steps"] for block in blocks() if "jobs" in block]
+        steps = jobs["jobs"]["scan"]["steps"]
         commands = [step["run"] for step in steps if "run" in step]
         [report] = [step["with"]["sarif_file"] for step in steps if "with" in step]
     return [command for command in commands if command.startswith("lab ")], report

@@ -1,0 +1,17 @@
+#!/bin/sh
+# Pull a new release into a clone whose results were committed or replaced, and keep every attempt of the user.
+#
+# Attempts from local nodes stay in their place and become untracked. One that has the name of an attempt that comes
+# with the lab, such as 0001, becomes 0001-own. docs/how-to/upgrade.md runs this from the fetched branch.
+set -e
+base=$(git merge-base HEAD '@{upstream}')
+set -- '*results/upstream-*' '*results/_reference/*' '*results/_runs/*' \
+  '*results/summary.md' '*results/upgrade.md' '*results/*.svg'
+git reset --quiet
+git reset --quiet "$base" -- "$@"
+git ls-files --modified -- "$@" | sed -n 's|/stamp.json$||p' | while read -r attempt; do
+  if [ -f "$attempt/stamp.json" ]; then mv "$attempt" "$attempt-own"; fi
+done
+git ls-files --modified -- "$@" | git checkout-index --force --stdin
+git diff --cached --quiet || git commit --quiet -m 'Keep my results out of the upgrade'
+git pull --autostash --no-rebase --no-edit
