@@ -10,12 +10,13 @@ from lab.answers.documents import read_answers
 from lab.results.store import Store
 from tests.conftest import ROOT
 
+APP = {"name": "app", "restartCount": 0, "state": {}}
 RUNNING = {
     "phase": "Running",
     "conditions": [{"type": "Ready", "status": "True"}],
-    "containerStatuses": [{"name": "app"}],
+    "containerStatuses": [APP],
 }
-EVICTED = {"phase": "Failed", "reason": "Evicted", "containerStatuses": [{"name": "app"}]}
+EVICTED = {"phase": "Failed", "reason": "Evicted", "containerStatuses": [APP]}
 FORBIDDEN = {"phase": "Failed", "reason": "SysctlForbidden"}
 INVALID = 'The Pod "web" is invalid: \n* spec.a: Required\n* spec.b: Required\n'
 
@@ -90,7 +91,7 @@ def test_another_outcome_stands_for_the_whole_status(status, outcome, impact, is
 
 @pytest.mark.parametrize(("last_state", "is_timed"), [({}, False), ({"terminated": {"reason": "Error"}}, True)])
 def test_only_the_status_of_an_undisturbed_pod_is_certain(last_state, is_timed):
-    old = RUNNING | {"containerStatuses": [{"name": "app", "lastState": last_state}]}
+    old = RUNNING | {"containerStatuses": [APP | {"lastState": last_state}]}
     assert compare(list_pod(old), list_pod(old | {"new": 1})) == [
         ("status.new", "absent", "1", Impact.REPORT, is_timed)
     ]
@@ -125,7 +126,7 @@ def list_pods(**statuses):
 
 
 def with_container(**fields):
-    return RUNNING | {"containerStatuses": [{"name": "app", **fields}]}
+    return RUNNING | {"containerStatuses": [APP | fields]}
 
 
 @pytest.mark.parametrize(

@@ -133,7 +133,8 @@ def test_an_attempt_of_another_release_of_the_lab_is_measured_again(runs, monkey
     assert runs.folders == ["."]
 
 
-def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment, node, runs, capfd):
+def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment, node, runs, capfd, monkeypatch):
+    set_cores(monkeypatch, 2)
     add_experiment(experiment, "other")
     runs.before = [lambda: setattr(node, "fails", NodeError("no boot")), lambda: setattr(node, "fails", None)]
 
@@ -390,7 +391,8 @@ def test_an_unknown_verdict_hides_no_changed_value(experiment, node, runs, capfd
 
 
 @pytest.mark.exhaustive
-def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd):
+def test_a_failed_repetition_is_no_noise_and_the_next_start_continues(node, runs, capfd, monkeypatch):
+    set_cores(monkeypatch, 2)
     changed = set_swap("0")
     script(node, runs, {OLD: [TEXTS, NodeError("no boot"), TEXTS], NEW: [changed, changed]})
 

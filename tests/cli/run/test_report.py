@@ -138,7 +138,7 @@ def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, c
 @pytest.mark.parametrize(
     ("flags", "expected"),
     [
-        (["--reps", "2", "--results", "my results"], ["--missing", "--reps", "2", "--results", "my results"]),
+        (["--reps", "2", "--results", "my results"], ["--missing", "--results", "my results", "--reps", "2"]),
         (["--quick", "--quiet"], ["--quick", "--quiet"]),
     ],
 )
