@@ -18,7 +18,7 @@ from tests.e2e.generated_folders import KINDS, Folder, generate, get_name, get_p
 from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
 from tests.e2e.plain_cluster import collect_outcomes
 
-pytestmark = pytest.mark.scenario
+pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 30)
 IN_CI = [FOLDERS[number] for number in (11, 12, 24, 3, 15, 5, 17, 7, 19, 20, 10)]

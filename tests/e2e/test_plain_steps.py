@@ -17,7 +17,7 @@ from tests.e2e.generated_steps import KUBELET, TARGET_MIB, VICTIM_MIB, generate
 from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
 from tests.e2e.plain_steps import collect_fates
 
-pytestmark = pytest.mark.scenario
+pytestmark = [pytest.mark.scenario, pytest.mark.ci]
 
 FOLDERS = generate(SEED, 5)
 IN_CI = FOLDERS[:2]

@@ -18,6 +18,12 @@ spec:
       command: [sh, -c, "trap 'echo signal=TERM; exit 0' TERM; while :; do sleep 1; done"]
       resources: {requests: {cpu: 100m}, limits: {cpu: 1, memory: 64Mi}}
       readinessProbe: {exec: {command: [cat, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 30}
+      envFrom: [{secretRef: {name: db}}]
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: db}
+stringData: {PASSWORD: correct-horse-battery}
 """
 CASES = """
 node.real_images = true
@@ -25,6 +31,8 @@ steps = [
   { name = "start", apply = "web", until = "pod web started" },
   { name = "ready", exec = { pod = "web", command = "touch /tmp/ready; echo done; exit 3" }, until = "pod web Ready" },
   { name = "grow", resize = { pod = "web", limits = { cpu = "1500m", memory = "128Mi" } } },
+  { name = "print", exec = { pod = "web", command = "echo $PASSWORD" } },
+  { name = "escape", exec = { pod = "web", command = "nc -w 20 10.0.2.15 22 </dev/null" } },
   { name = "stop", delete = "web" },
 ]
 """
@@ -52,10 +60,20 @@ predict: >-
   and steps.grow.pods.web.containers.app.memory_max == '128Mi' and steps.grow.pods.web.restarts == 0
 falsify: steps.grow.pods.web.restarts > 0
 ```
+
+```yaml
+id: isolated
+stage: steps
+title: The pod cannot reach the SSH server of its node
+when: "True"
+predict: steps.escape.exit_code == 1 and 'refused' in steps.escape.error_output
+falsify: "'SSH' in steps.escape.output"
+```
 """
 
 
 @pytest.mark.scenario
+@pytest.mark.ci
 def test_a_pod_runs_as_written_and_a_command_and_a_resize_change_it(engine, tmp_path, artifacts, cache, monkeypatch):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "manifests").mkdir()
@@ -67,4 +85,7 @@ def test_a_pod_runs_as_written_and_a_command_and_a_resize_change_it(engine, tmp_
     argv = [*engine.lab, "run", str(tmp_path), *flags]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=600 * engine.slowdown)
 
-    assert "2 claims: 2 held" in result.stdout, result.stdout + result.stderr[-3000:]
+    assert "3 claims: 3 held" in result.stdout, result.stdout + result.stderr[-3000:]
+    stored = "".join(path.read_text() for path in (tmp_path / "results").rglob("*") if path.is_file())
+    assert "***[db/PASSWORD]***" in stored
+    assert "correct-horse-battery" not in stored + result.stdout + result.stderr
