@@ -93,6 +93,13 @@ def test_a_node_that_has_left_its_core_can_be_crowded():
     assert find_cause(sorted(records, key=lambda record: record["t"])) is Bottleneck.SERVICES
 
 
+def test_a_period_counts_as_confined_only_if_both_of_its_samples_are():
+    records = sample_confined(3, ran=1, other=0)
+    records[-1] = {key: value for key, value in records[-1].items() if key != "core"}
+    first, *_, last = read(records).machine
+    assert (first.is_confined, last.is_confined) == (True, False)
+
+
 def test_a_kernel_without_pressure_counters_is_read():
     records = [record | {"services_usec": None, "pods": {"web": [5, None, 0]}} for record in sample_node()]
     assert find_cause(records) is None

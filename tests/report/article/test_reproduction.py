@@ -187,3 +187,13 @@ def test_a_quick_run_reproduces_nothing(reference):
     readings = [replace(reading, quick=True) for reading in measure(reference, AFFECTED)]
     [analysis] = build_analyses(group_attempts(readings, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
     assert " ".join(list_sentences(analysis)) == ""
+
+
+def test_beside_another_kind_of_node_the_answer_names_its_own(reference):
+    (other,) = measure(reference, AFFECTED, stage="class")
+    environment = replace(other.environment, must_agree={**other.environment.must_agree, "provider": "host"})
+    elsewhere = replace(other, environment=environment, path=other.path.with_name("elsewhere"))
+
+    sentences = say([*measure(reference, AFFECTED, FIXED), elsewhere])
+
+    assert sentences == ["On local nodes, all five findings of the article were reproduced on v1.34.12.", WITH_FIX]
