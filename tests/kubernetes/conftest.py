@@ -13,8 +13,8 @@ from lab.nodes.local.provider import LocalProvider
 from tests.conftest import ROOT
 from tests.helpers.own_core import confine
 
-PATIENCE_S = 300
-"""The time limit of a wait on a real node. Only a failing test reaches it, even on a busy machine."""
+PATIENCE_S = 900
+"""The time limit of a wait on a real node. Beside three other nodes, an oracle's pods took over 300 s to start."""
 
 
 def wait_for_condition(kubectl, condition, *objects):

@@ -72,8 +72,7 @@ falsify: "'SSH' in steps.escape.output"
 """
 
 
-@pytest.mark.scenario
-@pytest.mark.ci
+@pytest.mark.exhaustive
 def test_a_pod_runs_as_written_and_a_command_and_a_resize_change_it(engine, tmp_path, artifacts, cache, monkeypatch):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "manifests").mkdir()
