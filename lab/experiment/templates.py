@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +12,6 @@ import jinja2
 
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON
-from lab.experiment.template_loader import SnapshotLoader
 
 TEMPLATES = BUNDLED / "manifests"
 """Every experiment can use the templates of the bundled one."""
@@ -18,12 +19,38 @@ TEMPLATES = BUNDLED / "manifests"
 
 def load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
     """Return the templates of a folder, followed by the bundled ones."""
-    loader = SnapshotLoader([folder / "manifests", TEMPLATES])
+    loader = _SnapshotLoader([folder / "manifests", TEMPLATES])
     templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
     loader.read_ahead(templates)
     templates.filters["flow"] = _format_flow
     templates.globals.update(defaults)
     return templates
+
+
+class _SnapshotLoader(jinja2.BaseLoader):
+    """Reads each template once, so that saving a file does not change a run that has started.
+
+    The copy that a spawned cell receives also has the texts.
+    """
+
+    def __init__(self, folders: Sequence[Path]) -> None:
+        self._files = jinja2.FileSystemLoader(folders)
+        self._sources: dict[str, tuple[str, str]] = {}
+
+    def read_ahead(self, environment: jinja2.Environment) -> None:
+        """Read all ``.j2`` files, because some are first rendered by a stage. Rendering reports an unreadable one."""
+        for name in self._files.list_templates():
+            if name.endswith(".j2"):
+                with suppress(OSError, UnicodeDecodeError):
+                    self.get_source(environment, name)
+
+    def get_source(self, environment: jinja2.Environment, template: str) -> tuple[str, str, Callable[[], bool]]:
+        """Return the text as it was first read, its file, and a check that never asks for a reload."""
+        if template not in self._sources:
+            text, file, _ = self._files.get_source(environment, template)
+            self._sources[template] = (text, file)
+        text, file = self._sources[template]
+        return text, file, lambda: True
 
 
 class _Templates(jinja2.Environment):
