@@ -120,10 +120,7 @@ class Experiment:
     @property
     def writes_to_disk(self) -> bool:
         """Whether the pods may fill the node's disk."""
-        loads = []
-        for case in self.cases.values():
-            loads += case.list_loads()
-        return self.node.real_images or any(load.file_mib or load.write_mib for load in loads)
+        return self.node.real_images or any(load.file_mib or load.write_mib for load in self.list_loads())
 
     @property
     def uses_services(self) -> bool:
@@ -139,6 +136,13 @@ class Experiment:
     def runs_in_containers(self) -> bool:
         """Whether a step runs a command in a container, for which the API server must reach the kubelet."""
         return any(step.exec and step.exec.pod for step in self.steps)
+
+    def list_loads(self) -> list[Load]:
+        """Return the load of every container of every case."""
+        loads = []
+        for case in self.cases.values():
+            loads += case.list_loads()
+        return loads
 
     def list_node_commands(self) -> list[str]:
         """Return the command lines that steps run on the node itself."""

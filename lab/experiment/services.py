@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case
@@ -11,9 +11,8 @@ from lab.manifest.workloads import get_mapping
 DOMAIN = "cluster.local"
 
 
-def list_reachable_hosts(cases: Iterable[Case], namespace: str) -> set[str]:
+def list_reachable_hosts(cases: Collection[Case], namespace: str) -> set[str]:
     """Return the names under which a pod in ``namespace`` reaches other pods. A Service without pods gives none."""
-    cases = list(cases)
     hosts = set()
     for case in cases:
         pods = [pod for pod in cases if pod.spec and pod.namespace == case.namespace]

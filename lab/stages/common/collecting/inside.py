@@ -61,15 +61,8 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
         pending += [pod.name for pod in pods if _has_stale_phase(pod)]
         return not pending, f"still writing: {', '.join(pending)}"
 
-    if _has_writes(ctx.experiment):
+    if any(load.write_mib for load in ctx.experiment.list_loads()):
         poll(ctx, "the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
-
-
-def _has_writes(experiment: Experiment) -> bool:
-    for case in experiment.cases.values():
-        if any(case.get_load(name).write_mib for name in case.containers):
-            return True
-    return False
 
 
 def _has_stale_phase(pod: ListedPod) -> bool:
