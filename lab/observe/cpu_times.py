@@ -7,7 +7,7 @@ from dataclasses import dataclass
 TICKS = 100
 """Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
 
-# Positions in the result of count_ticks.
+# Positions among the states of a line, which go from user to steal.
 IDLE = 3
 IOWAIT = 4
 STEAL = 7
@@ -27,16 +27,11 @@ class CpuTimes:
         return self.working_s + self.idle_s + self.stolen_s
 
 
-def count_ticks(first: str, last: str) -> list[int]:
-    """Return the ticks in each state, from user to steal, between two lines."""
-    begin = [int(ticks) for ticks in first.split()[1:9]]
-    end = [int(ticks) for ticks in last.split()[1:9]]
-    return [after - before for before, after in zip(begin, end, strict=True)]
-
-
 def subtract_cpu_times(first: str, last: str) -> CpuTimes:
     """Return the times between two lines."""
-    spent = count_ticks(first, last)
+    begin = [int(ticks) for ticks in first.split()[1:9]]
+    end = [int(ticks) for ticks in last.split()[1:9]]
+    spent = [after - before for before, after in zip(begin, end, strict=True)]
     idle = spent[IDLE] + spent[IOWAIT]
     working = sum(spent) - idle - spent[STEAL]
     return CpuTimes(working_s=working / TICKS, idle_s=idle / TICKS, stolen_s=spent[STEAL] / TICKS)

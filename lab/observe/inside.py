@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.manifest.workloads import list_containers, list_mappings
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
 from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
@@ -39,7 +39,7 @@ def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
     """Return the names of the emptyDirs with ``medium: Memory``."""
     names = []
     for volume in list_mappings(spec, "volumes"):
-        if _get(volume.get("emptyDir"), "medium") == "Memory":
+        if get_mapping(volume, "emptyDir").get("medium") == "Memory":
             names.append(str(volume.get("name")))
     return names
 
@@ -53,7 +53,7 @@ def list_variables(spec: Mapping[str, Any]) -> dict[str, list[str]]:
 def _list_resource_variables(container: Mapping[str, Any]) -> list[str]:
     names = []
     for variable in list_mappings(container, "env"):
-        if _get(variable.get("valueFrom"), "resourceFieldRef"):
+        if get_mapping(variable, "valueFrom").get("resourceFieldRef"):
             names.append(str(variable.get("name")))
     return names
 
@@ -67,10 +67,6 @@ def list_writers(spec: Mapping[str, Any]) -> list[str]:
 def has_values(spec: Mapping[str, Any]) -> bool:
     """Return whether a pod has anything to read. The spec need not be valid."""
     return bool(list_memory_volumes(spec) or any(list_variables(spec).values()) or list_writers(spec))
-
-
-def _get(owner: Any, key: str) -> Any:
-    return owner.get(key) if isinstance(owner, dict) else None
 
 
 def parse_inside(text: str | None, file: str = INSIDE_FILE) -> list[Record]:

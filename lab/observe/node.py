@@ -366,7 +366,7 @@ def _compute_parent_weights(listed: Iterable[ListedPod], allocatable_milli: int)
     """Follow ``setCPUCgroupConfig`` (``pkg/kubelet/cm/qos_container_manager_linux.go``)."""
     burstable_milli = 0
     for pod in listed:
-        is_active = "nodeName" in pod.spec and pod.status.phase not in ("Succeeded", "Failed")
+        is_active = "nodeName" in pod.spec and not pod.status.is_finished
         if is_active and pod.status.qos_class == cgroups.BURSTABLE:
             resources = read_pod(pod.spec)
             overhead = parse_resource_list(pod.spec, "overhead")

@@ -93,9 +93,9 @@ def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: boo
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
 
-def parse_lab_pods(text: str, name: str = "pods.json", namespace: str = "lab") -> dict[str, ListedPod]:
-    """Return the pods of one namespace by name."""
-    return {pod.name: pod for pod in parse_pod_list(text, name) if pod.namespace == namespace}
+def parse_lab_pods(text: str) -> dict[str, ListedPod]:
+    """Return the pods of the lab's namespace by name."""
+    return {pod.name: pod for pod in parse_pod_list(text) if pod.namespace == "lab"}
 
 
 def find_critical_pods(text: str) -> set[str]:

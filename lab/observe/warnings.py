@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 
 from lab.core.model import JSON, ParseError, Raw
 from lab.kubernetes.client.status import read_status
@@ -29,14 +30,12 @@ def list_pod_warnings(raw: Raw) -> list[str]:
 def _read_file(text: str) -> list[tuple[str, str]]:
     """Return the messages in a list of pods or events. Other JSON has none, and the stage reports damaged files."""
     messages: list[tuple[str, str]] = []
-    try:
+    with suppress(AttributeError, LookupError, ParseError, TypeError, ValueError):
         for item in json.loads(text)["items"]:
             if "involvedObject" in item:
                 messages += _read_event(item)
             elif "containers" in item.get("spec", ()):
                 messages += _read_pod(item)
-    except (AttributeError, LookupError, ParseError, TypeError, ValueError):
-        return messages
     return messages
 
 
