@@ -56,10 +56,10 @@ def validate(setup: Setup) -> None:
 def collect(ctx: StageContext) -> None:
     """Apply the objects of the stage, and submit every pod. A failure keeps the responses before it."""
     ctx.apply_objects(STAGE)
-    objects = list_objects(ctx.experiment)
-    if admission_waits.has_kind(objects, "ResourceQuota"):
+    kinds = [obj.get("kind") for obj in list_objects(ctx.experiment)]
+    if "ResourceQuota" in kinds:
         admission_waits.wait_for_quotas(ctx)
-    if admission_waits.has_kind(objects, "ValidatingAdmissionPolicy"):
+    if "ValidatingAdmissionPolicy" in kinds:
         admission_waits.wait_for_policies(ctx)
     secured = _select_secured(ctx.experiment)
     lines = []

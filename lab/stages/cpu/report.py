@@ -236,7 +236,10 @@ def _describe_invalid(shares: Shares) -> str:
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
     """Draw one line per cell, with a point for every window and the ratio on the right, and mark the requests."""
     cells = [shares for _, shares in columns]
-    pods = _label_compared_pods(cells, labels)
+    names: list[str] = []
+    for shares in cells:
+        names += shares.compare
+    pods = dict(label_pods(dict.fromkeys(names), labels))
     requests = _list_requests(cells)
     for request in requests:
         axes.axvline(request, color="C6", linestyle="--", linewidth=1, zorder=0)
@@ -255,13 +258,6 @@ def draw(axes: Any, columns: Columns, labels: Labels) -> None:
     axes.spines[["top", "right"]].set_visible(False)
     axes.grid(axis="x", alpha=0.3)
     axes.legend(loc="lower center", bbox_to_anchor=(0.5, 1.0), ncols=len(pods), frameon=False)
-
-
-def _label_compared_pods(cells: Sequence[Shares], labels: Labels) -> Labels:
-    names: list[str] = []
-    for shares in cells:
-        names += shares.compare
-    return dict(label_pods(dict.fromkeys(names), labels))
 
 
 def _list_requests(cells: Sequence[Shares]) -> list[float]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import statistics
 from collections.abc import Callable
-from dataclasses import replace
 
 from lab.stages.common.values.declarations import (
     NOT_COMPARED,
@@ -12,10 +11,10 @@ from lab.stages.common.values.declarations import (
     Alias,
     Collection,
     Field,
-    Place,
     Record,
     Rule,
     locate_pod,
+    locate_repeated_pod,
 )
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 
@@ -37,11 +36,6 @@ def _read_cores(shares: Shares, position: int) -> list[float] | None:
 
 def _select_windows(shares: Shares) -> dict[tuple[int, str], ValidWindow | None]:
     return dict(zip(shares.turns, select_valid(shares), strict=True))
-
-
-def _locate_window(place: Place, turn: tuple[int, str], window: object) -> Place:
-    pair, pod = turn
-    return replace(place, repetition=pair, pod=pod)
 
 
 def _select_compared_pod(shares: Shares) -> dict[str, Shares]:
@@ -66,7 +60,7 @@ WINDOW = Record[ValidWindow | None](
         _declare_usage(lambda window: window.cores, "CPU received"),
         _declare_usage(lambda window: window.usage.cores["neighbour-pod"], "CPU of the neighbour"),
     ],
-    locate=_locate_window,
+    locate=locate_repeated_pod,
 )
 POD = Record[list[float] | None](
     [

@@ -113,7 +113,9 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
     last = samples[-1]
     seconds = last["mono"] - first["mono"]
     offset = _estimate_clock_offset(entries, snapshots)
-    busy, steal, working_s = _split_cpu_time(first["stat"], last["stat"])
+    times = subtract_cpu_times(first["stat"], last["stat"])
+    busy = round(1 - times.idle_s / times.total_s, 4)
+    steal = round(times.stolen_s / times.total_s, 4)
     if not demand.fills_node:
         # An idle CPU has no steal time, and would hide that of the others.
         steal = round(steal / max(busy, 1 / demand.cpus), 4)
@@ -134,7 +136,7 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
         pods=after["pods"],
         busy=busy,
         steal=steal,
-        outside_pods=_compute_outside_pods(working_s, seconds, cores.get("kubepods")),
+        outside_pods=_compute_outside_pods(times.working_s, seconds, cores.get("kubepods")),
         running={
             "target": _compute_running_fraction(samples, "target", demand.target),
             "neighbour": _compute_running_fraction(samples, "neighbour", demand.neighbour),
@@ -172,14 +174,6 @@ def _to_cores(start: int | None, end: int | None, seconds: float) -> float | Non
     if start is None or end is None:
         return None
     return round((end - start) / 1e6 / seconds, 4)
-
-
-def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
-    """Return the busy and steal fractions, and the CPU seconds of work, between two ``cpu`` lines of /proc/stat."""
-    times = subtract_cpu_times(first, last)
-    busy = round(1 - times.idle_s / times.total_s, 4)
-    steal = round(times.stolen_s / times.total_s, 4)
-    return busy, steal, times.working_s
 
 
 def compute_steal_difference(steal_by_pod: Mapping[str, Sequence[float]]) -> float:

@@ -188,7 +188,9 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
                     pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
                     room = headroom.check(ctx, pods_mib)
                 threshold = _require_threshold(ctx, room)
-                _wait_recovered(ctx, number)
+                ctx.wait_healthy()
+                ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
+                ctx.ensure_critical()
                 _report(ctx, number, "starting pods", 0.1)
                 with _explain_evictions(ctx, number, room):
                     # The probe is BestEffort, so it starts only if the kubelet no longer reports memory pressure.
@@ -229,12 +231,6 @@ def _reset_node(ctx: StageContext) -> None:
     if error := page_cache.drop(ctx.host):
         ctx.progress(f"cannot drop the page cache: {error}")
     ctx.cluster.restart_kubelet(FAST_STATISTICS)
-
-
-def _wait_recovered(ctx: StageContext, number: int) -> None:
-    ctx.wait_healthy()
-    ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
-    ctx.ensure_critical()
 
 
 @contextmanager

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from lab.stages.common.values.declarations import (
     NOT_COMPARED,
@@ -10,9 +10,9 @@ from lab.stages.common.values.declarations import (
     Alias,
     Collection,
     Field,
-    Place,
     PodNames,
     Record,
+    locate_repeated_pod,
     locate_repetition,
 )
 from lab.stages.eviction.observation import Evictions
@@ -47,11 +47,6 @@ def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
     return victims
 
 
-def _locate_victim(place: Place, key: tuple[int, str], victim: Victim) -> Place:
-    repetition, pod = key
-    return replace(place, repetition=repetition, pod=pod)
-
-
 def _to_lists(orders: list[tuple[str, ...]] | None) -> list[list[str]] | None:
     """Claims compare these with lists."""
     return None if orders is None else [list(order) for order in orders]
@@ -84,7 +79,7 @@ VICTIM = Record[Victim](
             rule=SAMPLED,
         ),
     ],
-    locate=_locate_victim,
+    locate=locate_repeated_pod,
 )
 
 REPETITION = Record[Repetition](

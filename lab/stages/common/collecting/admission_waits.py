@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
 
 from lab.core.model import JSON
 from lab.experiment.schema import NAMESPACE
@@ -59,8 +58,3 @@ def wait_for_policies(ctx: StageContext) -> None:
     ctx.kubectl.apply(manifest)
     poll(ctx, "the admission policies to apply", probe, Deadline.after(WAIT_S))
     ctx.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=manifest, repeatable=True)
-
-
-def has_kind(objects: Sequence[JSON], kind: str) -> bool:
-    """Return whether some objects have one of a kind."""
-    return any(obj.get("kind") == kind for obj in objects)

@@ -163,7 +163,9 @@ def explain_stuck(pod: JSON, events: Sequence[ApiEvent] = ()) -> Stuck | None:
         return Stuck(cause=StuckCause.POD_FAILED, text=text, reason=status.reason, message=status.message)
     scheduler_message = status.find("PodScheduled").message
     if scheduler_message and not status.nominated_node_name:
-        return _explain_unschedulable(scheduler_message)
+        message = shorten_scheduler_message(scheduler_message)
+        hint = HUGE_PAGES_HINT if "Insufficient hugepages" in message else ""
+        return Stuck(cause=StuckCause.UNSCHEDULABLE, text=f"cannot be scheduled: {message}{hint}", message=message)
     if hooked := find_running_hook(pod, events):
         return Stuck(cause=StuckCause.HOOK, text=describe_hook(hooked), container=hooked)
     for container in status.containers.values():
@@ -173,12 +175,6 @@ def explain_stuck(pod: JSON, events: Sequence[ApiEvent] = ()) -> Stuck | None:
     if not has_sandbox and (stuck := _explain_failure_event(pod, events)):
         return stuck
     return Stuck(cause=StuckCause.POD_FAILED, text="failed: no reason given") if status.phase == "Failed" else None
-
-
-def _explain_unschedulable(full_message: str) -> Stuck:
-    message = shorten_scheduler_message(full_message)
-    hint = HUGE_PAGES_HINT if "Insufficient hugepages" in message else ""
-    return Stuck(cause=StuckCause.UNSCHEDULABLE, text=f"cannot be scheduled: {message}{hint}", message=message)
 
 
 def _explain_failure_event(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | None:

@@ -488,6 +488,12 @@ def locate_repetition(place: Place, number: int, item: object) -> Place:
     return replace(place, repetition=number)
 
 
+def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Place:
+    """Return the place of a record whose key is the number of a repetition and the name of a pod."""
+    repetition, pod = key
+    return replace(place, repetition=repetition, pod=pod)
+
+
 def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
     """Return a ``locate`` function that formats the key as the title, as in ``volume {}``."""
     return lambda place, key, item: replace(place, title=template.format(key))

@@ -263,7 +263,6 @@ POD_ITSELF = Record[ObservedPod](
         Alias(Field("oom_score", lambda pod: pod.first.oom_score if pod.first else None)),
         Field("expected", _read_expected, rule=NOT_COMPARED),
     ],
-    extras=[],
 )
 """The values of a pod without its containers and volumes."""
 
