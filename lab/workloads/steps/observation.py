@@ -253,6 +253,9 @@ def _parse_step(
     """Parse a step from ``step_files``. The ``current`` files also include those of earlier steps that still hold."""
     answer = json.loads(step_files["answer.json"]) if "answer.json" in step_files else None
     reader = TextReader.from_raw(current)
+    response = None
+    if answer is not None:
+        response = "refused" if answer["exit"] else "accepted"
     default_problem = "" if answer else "the step was not taken"
     if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
         # The status also shows the kills before a step. Only those in its part of the kernel's log are its own.
@@ -267,7 +270,7 @@ def _parse_step(
         number=number,
         action=next(action for action in ACTIONS if action in step),
         upgrade=step.get("upgrade", {}),
-        answer=_describe_answer(answer),
+        answer=response,
         message="" if answer is None else reader.read(answer["text"]),
         command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
         problem=reader.read_error(step_files.get("problem.txt", default_problem).strip()),
@@ -277,12 +280,6 @@ def _parse_step(
         timing_starvation=timing_starvation,
         files=frozenset(file for file, text in step_files.items() if text),
     )
-
-
-def _describe_answer(answer: JSON | None) -> str | None:
-    if answer is None:
-        return None
-    return "refused" if answer["exit"] else "accepted"
 
 
 def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:

@@ -32,27 +32,11 @@ WITH_MESSAGE = (
 MAX_SHOWN_CHARS = 300
 
 
-class _ChangeFilter:
-    """Hides the rows that are the same as after the previous step."""
-
-    def __init__(self) -> None:
-        self._previous: dict[tuple[str, ...], list[tuple[str, str]]] = {}
-
-    def hide_unchanged(self, entries: Sequence[Entry]) -> Sequence[Entry]:
-        """Return the entries of one row, marked as default if none has changed."""
-        row_without_step = entries[0].row[1:]
-        texts = [(entry.column, entry.text) for entry in entries]
-        if self._previous.get(row_without_step) == texts:
-            return [replace(entry, is_default=True) for entry in entries]
-        self._previous[row_without_step] = texts
-        return entries
-
-
 def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
     """Return the result and the events of every step, and the pods and values that it changed or that claims read."""
     step_results = []
     states: list[Entry] = []
-    changes = _ChangeFilter()
+    previous: dict[str, list[tuple[str, str]]] = {}
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
     for name, step in results.steps.items():
@@ -60,7 +44,12 @@ def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
-            states += changes.hide_unchanged(state)
+            texts = [(entry.column, entry.text) for entry in state]
+            if previous.get(label) == texts:
+                # Hide a row that is the same as after the previous step.
+                state = [replace(entry, is_default=True) for entry in state]
+            previous[label] = texts
+            states += state
     return [
         Table(("Step",), step_results),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
@@ -197,7 +186,8 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
     if step.snapshot is None:
         return
     for name, pod in step.snapshot.pods.items():
-        messages = [event.message for event in step.snapshot.events if event.pod == name]
+        events = [event for event in step.snapshot.events if event.pod == name]
+        messages = [event.message for event in events]
         if not pod.listed.status.is_ready:
             messages += [step.problem, step.hangs]
         log: list[str] = []
@@ -205,7 +195,6 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
             for instances in pod.ending.logs.values():
                 for instance in instances:
                     log += instance.log.tail
-        events = [event for event in step.snapshot.events if event.pod == name]
         if pod.container_starvation:
             yield name, f"its probes and its start say nothing, because {pod.container_starvation.describe()}"
         spec = pod.listed.spec

@@ -49,7 +49,9 @@ class SettleWatch:
         failing |= _find_refused_resizes(pods)
         if blocked and self._is_node_starting():
             blocked = {}
-        self._announce(failing)
+        for name, obstacle in failing.items():
+            if (name, _FAILING) not in self._since:
+                self._ctx.progress(f"{name}: {obstacle.text}")
         ages_s = self._update_ages(blocked | dict.fromkeys(failing, _FAILING), now)
 
         reasons: dict[str, Stuck | None] = {}
@@ -65,12 +67,6 @@ class SettleWatch:
         if is_lasting and is_explained:
             raise PodsStuck(text)
         return False, text
-
-    def _announce(self, failing: dict[str, Stuck]) -> None:
-        """Report the pods that were not yet failing at the previous probe."""
-        for name, reason in failing.items():
-            if (name, _FAILING) not in self._since:
-                self._ctx.progress(f"{name}: {reason.text}")
 
     def _update_ages(self, states: dict[str, str], now: float) -> dict[str, float]:
         """Return how long each pod has been in its state, and forget all other states."""

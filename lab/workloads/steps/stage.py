@@ -40,15 +40,10 @@ from lab.workloads.steps.waits import SECONDS, SETTLED, Baseline, find_pod_name,
 
 
 def collect(ctx: StageContext) -> None:
-    """Execute the steps in order."""
-    if any(step.press for step in ctx.experiment.steps):
-        _run_under_pressure(ctx)
-    else:
+    """Execute the steps in order. If one times out while the kubelet sees no shortage, report that cause with it."""
+    if not any(step.press for step in ctx.experiment.steps):
         _run_steps(ctx)
-
-
-def _run_under_pressure(ctx: StageContext) -> None:
-    """If a step times out while the kubelet sees no shortage, report that cause with it."""
+        return
     raw = dict(ctx.cluster.texts)
 
     def save(name: str, text: str) -> None:

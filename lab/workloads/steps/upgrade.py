@@ -25,7 +25,8 @@ def format_upgrade_table(observation: StepResults, labels: Labels) -> str:
     for name in ["start", *upgrades]:
         # Prefer the later snapshot, by which time a static pod has restarted.
         pods = _get_pods(steps.get(f"{name}, new pods", steps[name]))
-        title = _format_title(steps[name].upgrade) or name
+        changes = [f"{COMPONENT_TITLES[component]} {version}" for component, version in steps[name].upgrade.items()]
+        title = ", ".join(changes) or name
         states = []
         for original in originals:
             pod = pods.get(original)
@@ -63,7 +64,3 @@ def _describe_binaries(steps: Collection[StepResult]) -> str:
         if step.snapshot:
             binaries += [binary for binary in step.snapshot.binaries if binary not in binaries]
     return ", ".join(binaries)
-
-
-def _format_title(upgrade: Mapping[str, str]) -> str:
-    return ", ".join(f"{COMPONENT_TITLES[component]} {version}" for component, version in upgrade.items())

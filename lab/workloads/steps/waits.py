@@ -180,18 +180,15 @@ def wait_for(ctx: StageContext, step: str, condition: str, before: Baseline, dea
     """Wait until a condition holds, or raise WaitTimeout with the last state."""
     description = f"step {step}: {condition}"
     if seconds := SECONDS.fullmatch(condition):
-        _sleep_until(ctx, Deadline.after(float(seconds[1])))
+        end = Deadline.after(float(seconds[1]))
+        while end.remaining_s():
+            ctx.cluster.check_processes()
+            time.sleep(min(1.0, end.remaining_s()))
     elif condition == SETTLED:
         _wait_until_settled(ctx, description, Deadline.after(deadline_s))
     else:
         wait, args = _parse(condition)
         poll(ctx, description, lambda: wait.probe(ctx, args, before), Deadline.after(deadline_s))
-
-
-def _sleep_until(ctx: StageContext, deadline: Deadline) -> None:
-    while deadline.remaining_s():
-        ctx.cluster.check_processes()
-        time.sleep(min(1.0, deadline.remaining_s()))
 
 
 def _wait_until_settled(ctx: StageContext, description: str, deadline: Deadline) -> None:

@@ -166,7 +166,7 @@ class _Window:
         if any(container.has_failed_hook for container in containers.values()) and not pod.status.reason:
             problem = ""
         events = [event for event in self._events if event.uid == pod.uid]
-        warnings = self._summarize_warnings(pod)
+        start_period = _find_start_period(events)
         watched = WatchedPod(
             containers=containers,
             qos=pod.status.qos_class,
@@ -174,19 +174,19 @@ class _Window:
             status=pod.status,
             status_source=pod.source("status"),
             message=self._reader.read_message(pod.status.message),
-            ready_s=_compute_ready_s(events),
+            ready_s=_compute_ready_s(start_period),
             in_hook=in_hook,
             shutdown=self._shutdowns.get(name),
             is_cpu_shared="cpu" in _get_limits(pod.spec),
             usage=usage,
             problem=problem,
             eviction=next((item.message for item in self._select_warnings(pod) if item.reason == "Evicted"), ""),
-            warnings=warnings,
+            warnings=self._summarize_warnings(pod),
             events=events,
             invalid=self._invalid,
             has_services=has_services,
             starvation=self._waits.find(self.start_s, self.end_s),
-            slow_start=self._find_slow_start(pod, events),
+            slow_start=self._waits.find(*start_period, pod.uid) if start_period else None,
             spec=pod.spec,
             created_s=find_creation_s(pod, self._script_start_s),
             end_s=self.end_s,
@@ -206,10 +206,6 @@ class _Window:
         if pod.status.reason or (obstacle and not obstacle.is_timeout):
             return {}
         return find_starved_containers(pod, self._events, self._waits, self.end_s)
-
-    def _find_slow_start(self, pod: ListedPod, events: Sequence[Event]) -> Starvation | None:
-        period = _find_start_period(events)
-        return self._waits.find(*period, pod.uid) if period else None
 
     def _find_problem(self, pod: ListedPod) -> str:
         if pod.status.reason:
@@ -452,8 +448,7 @@ def _find_start_period(events: Sequence[Event]) -> tuple[float, float] | None:
     return (min(starts), min(times)) if times and starts else None
 
 
-def _compute_ready_s(events: Sequence[Event]) -> float | None:
-    period = _find_start_period(events)
+def _compute_ready_s(period: tuple[float, float] | None) -> float | None:
     if period is None:
         return None
     started_s, ready_s = period

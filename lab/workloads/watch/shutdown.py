@@ -7,7 +7,8 @@ import time
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 
-from lab.core.model import JSON, Raw
+from lab.core.formatting import group_pairs
+from lab.core.model import Raw
 from lab.kubernetes.client.status import NOT_CREATED, read_status
 from lab.manifest.workloads import Object, get_mapping
 from lab.nodes.host import Deadline
@@ -42,7 +43,9 @@ def collect(ctx: StageContext) -> None:
     cursor = ctx.get_journal_cursor()
     grace_s = {name: pod["spec"].get("terminationGracePeriodSeconds", DEFAULT_GRACE_S) for name, pod in pods.items()}
     started_s = time.monotonic()
-    _request_deletion(ctx, pods, grace_s)
+    groups = group_pairs(((pod["metadata"]["namespace"], grace_s[name]), name) for name, pod in pods.items())
+    for (namespace, seconds), names in groups.items():
+        ctx.kubectl.request_deletion(namespace, names, seconds)
     deadline = Deadline.after(min(max(grace_s.values()) + REPORT_S, LONGEST_WAIT_S))
 
     def probe() -> tuple[bool, str]:
@@ -58,14 +61,6 @@ def collect(ctx: StageContext) -> None:
     ctx.save("events-shutdown.json", read_pod_events(ctx))
     save_logs(ctx, cursor, "shutdown")
     ctx.save(SHUTDOWN_FILE, json.dumps(record) + "\n")
-
-
-def _request_deletion(ctx: StageContext, pods: Mapping[str, JSON], grace_s: Mapping[str, int]) -> None:
-    groups: dict[tuple[str, int], list[str]] = {}
-    for name, pod in pods.items():
-        groups.setdefault((pod["metadata"]["namespace"], grace_s[name]), []).append(name)
-    for (namespace, seconds), names in groups.items():
-        ctx.kubectl.request_deletion(namespace, names, seconds)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
