@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from lab.core.files import write_atomically
 from lab.core.model import Cell
@@ -12,6 +12,7 @@ from lab.tools.check.pairing import pair_parts
 from lab.tools.check.results import Exchange
 from lab.tools.check.server_answers import ServerAnswer, format_answers
 from lab.tools.check.verdict import CheckVerdict
+from lab.tools.pods.load import require_workloads
 from lab.tools.tryout.judged import Judged, VersionAnswers
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.trial import Trial
@@ -19,21 +20,16 @@ from lab.tools.tryout.trial import Trial
 RAW_FOLDER = "_objects"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Checked:
-    """The verdict, and the same answers for looking up a workload."""
+def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> tuple[CheckVerdict, Judged]:
+    """Store the answers. Return the verdict, and the same answers for looking up a workload.
 
-    verdict: CheckVerdict
-    judged: Judged
-
-
-def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange]) -> Checked:
-    """Reach the verdict, and store the answers. Raise UsageError if there was nothing to answer for."""
+    Raise UsageError if there was nothing to answer for.
+    """
     verdict = CheckVerdict.reach(trial.cells, exchanges, allows_unjudged=trial.flags.allows_unjudged)
     verdict = replace(verdict, typed_versions=trial.flags.versions)
     if not source.workloads:
         if not verdict.measure_coverage().total:
-            source.require_anything()
+            require_workloads(source.finder, [], [], source.finder.listing.name)
         verdict.require_objects(source.finder.listing.name, trial.flags.namespace)
     if trial.flags.results:
         run = trial.flags.results / RAW_FOLDER / new_run_id()
@@ -46,4 +42,4 @@ def conclude(trial: Trial, source: TryInput, exchanges: Mapping[Cell, Exchange])
             if answer := exchanges[cell].answers.get(part.key):
                 answers[cell] |= {copy.key: answer for copy in copies.values()}
     by_version = {cell: VersionAnswers(cell_answers) for cell, cell_answers in answers.items()}
-    return Checked(verdict=verdict, judged=Judged(trial.cells, by_version))
+    return verdict, Judged(trial.cells, by_version)

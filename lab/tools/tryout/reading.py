@@ -24,16 +24,11 @@ from lab.tools.unjudged.printing import show_problems, warn_about_unused_pattern
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TryInput:
-    """The ``objects`` for the API servers, and the ``workloads`` for the nodes."""
+    """The ``workloads`` for the nodes, and the ``finder`` that has found them."""
 
-    objects: InputParts
     workloads: Sequence[Workload]
     unmeasured: Sequence[Unmeasured]
     finder: PodFinder
-
-    def require_anything(self) -> None:
-        """Raise UsageError unless it has a pod. Call this if it has turned out to have no object."""
-        require_workloads(self.finder, self.workloads, self.workloads, self.finder.listing.name)
 
 
 def read(trial: Trial) -> InputReader:
@@ -65,7 +60,7 @@ def find_pods(trial: Trial, reader: InputReader, objects: InputParts, exchanges:
     warn_about_unused_patterns(finder.exclusions)
     elsewhere = [] if placed else found
     unmeasured = [Unmeasured(workload, "it is not in the namespace of -n", EXIT_USAGE) for workload in elsewhere]
-    return TryInput(objects=objects, workloads=trial.mode.select(placed), unmeasured=unmeasured, finder=finder)
+    return TryInput(workloads=trial.mode.select(placed), unmeasured=unmeasured, finder=finder)
 
 
 def _explain_lack_of_objects(objects: InputParts, finder: PodFinder, found: Sequence[Workload]) -> None:

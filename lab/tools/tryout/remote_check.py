@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -34,18 +34,16 @@ Version 2 left out what an overlay repeats, and named every release ``release-na
 
 def add_stage(group: Group, source: InputParts) -> Group:
     """Return a group whose nodes first judge the objects. All but the charts is planned before a node costs money."""
-    planned = dict.fromkeys(group.plan.cells, plan_questions(source).submissions)
+    planned = plan_questions(source).submissions
     collect = partial(_collect, planned, source, group.submitted)
     stage = replace(dry_run.STAGE, version=VERSION, validate=lambda setup: None, collect=collect)
     return replace(group, plan=replace(group.plan, stages=(stage, *group.plan.stages)))
 
 
 def _collect(
-    planned: Mapping[Cell, Sequence[Submission]], source: InputParts, workloads: Sequence[Workload], ctx: StageContext
+    submissions: Sequence[Submission], source: InputParts, workloads: Sequence[Workload], ctx: StageContext
 ) -> None:
-    cell = ctx.cluster.cell
     discovery = Discovery.read(ctx.kubectl)
-    submissions = planned[cell]
     if source.charts:
         ctx.save(DISCOVERY_FILE, json.dumps(discovery.documents))
         submissions = plan_questions(source, render_charts(source, discovery)).submissions
@@ -54,7 +52,7 @@ def _collect(
         ctx.save(dry_run.FILE, format_answers(answers))
     finally:
         remove_all(ctx.kubectl)
-    VersionAnswers(answers).hand_over(cell, ctx.experiment, workloads)
+    VersionAnswers(answers).hand_over(ctx.cluster.cell, ctx.experiment, workloads)
 
 
 def read_exchanges(results: Sequence[Ran], source: InputParts) -> dict[Cell, Exchange]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from lab.core.model import (
     EXIT_FALSIFIED,
@@ -15,16 +15,17 @@ from lab.core.model import (
 )
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
+from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.terminal import console
 from lab.tools.check.closing import advise
-from lab.tools.tryout import adhoc, classes, namespaces, strict, unmeasured
-from lab.tools.tryout.document import build_document
+from lab.tools.check.document import build_document, describe_entry, describe_subject
+from lab.tools.check.verdict import CheckVerdict
+from lab.tools.tryout import adhoc, namespaces, strict, unmeasured
+from lab.tools.tryout.judged import Judged
 from lab.tools.tryout.modes import Shown
-from lab.tools.tryout.objects import Checked
 from lab.tools.tryout.output import opening
-from lab.tools.tryout.output.pod_changes import Measured, PodChanges, compare_versions
-from lab.tools.tryout.output.titles import choose_titles
+from lab.tools.tryout.output.pod_changes import Measured, PodChanges, compare_versions, drop_measured
 from lab.tools.tryout.planning import PodPlan, list_errors
 from lab.tools.tryout.reading import TryInput
 from lab.tools.tryout.run import Ran
@@ -34,25 +35,20 @@ from lab.tools.unjudged.printing import show_unevaluated
 from lab.tools.unjudged.unevaluated import ABOUT_PODS
 
 
-class TryReport(NamedTuple):
-    """What ``--json`` prints, and the exit code."""
-
-    document: JSON
-    code: int
-
-
-def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, results: Sequence[Ran]) -> TryReport:
-    """Print the answer, the values of the pods, and which pods were not measured."""
+def report(
+    trial: Trial, source: TryInput, verdict: CheckVerdict, judged: Judged, plan: PodPlan, results: Sequence[Ran]
+) -> tuple[JSON, int]:
+    """Print the answer, the values of the pods, and which were not measured. Return the document and the exit code."""
     runs = [run for ran in results for run in _list_runs(ran)]
     titles = {name: title for ran in results for name, title in choose_titles(ran.group.workloads).items()}
-    changes = compare_versions(runs, titles, checked.verdict.comparisons)
-    verdict = classes.drop_measured(checked.verdict, changes)
+    changes = compare_versions(runs, titles, verdict.comparisons)
+    verdict = drop_measured(verdict, changes)
     missing = [*source.unmeasured, *plan.unmeasured, *(pod for ran in results for pod in ran.list_unmeasured())]
 
     if trial.flags.gates:
         console.show(f"With {', '.join(trial.flags.gates)}:")
     opening.show(verdict, changes, source.finder.exclusions, len({pod.workload.number for pod in missing}))
-    _show_invalid(plan, checked)
+    _show_invalid(plan, judged)
     codes = [code for ran in results for code in _show_group(trial, ran, changes)]
     errors = _list_errors(plan, results)
     has_errors = source.finder.account.has_errors and not trial.flags.allows_unjudged
@@ -60,7 +56,7 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
         errors.append("a file that may have a pod cannot be read: correct it, or add --allow-unjudged")
     for message in errors:
         console.print_error(message)
-    unmeasured.show(missing, checked.judged, errors)
+    unmeasured.show(missing, judged, errors)
     show_unevaluated(entry for entry in source.finder.account.unevaluated if entry.gap in ABOUT_PODS)
     failures = strict.list_failures(verdict, changes, runs, len(plan.invalid))
     fails = trial.flags.strict and bool(failures)
@@ -78,9 +74,9 @@ def report(trial: Trial, source: TryInput, checked: Checked, plan: PodPlan, resu
         Unmeasured(workload, f"it is invalid: {'; '.join(list_errors(workload))}", EXIT_UNKNOWN)
         for workload in plan.invalid
     ]
-    not_measured = [unmeasured.describe_for_json(pod, checked.judged) for pod in (*missing, *invalid)]
+    not_measured = [unmeasured.describe_for_json(pod, judged) for pod in (*missing, *invalid)]
     code = choose_exit_code([choose_exit_code(codes, fails=fails), verdict.fault_code])
-    return TryReport(build_document(verdict, changes, failures, not_measured), code)
+    return _build_document(verdict, changes, failures, not_measured), code
 
 
 def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
@@ -90,6 +86,27 @@ def choose_exit_code(codes: Sequence[int], *, fails: bool = False) -> int:
     if fails:
         codes = [EXIT_FALSIFIED, *(code for code in codes if code != EXIT_USAGE)]
     return combine_exit_codes(codes)
+
+
+def choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
+    """Return a distinct title by pod name. Workloads with the same kind and name get their location."""
+    counts = Counter(workload.title for workload in workloads)
+    titles = {}
+    for workload in workloads:
+        if counts[workload.title] == 1:
+            title = workload.title
+        elif workload.namespace:
+            title = f"{workload.origin} in {workload.namespace}"
+        else:
+            title = workload.origin
+        titles[make_pod_name(workload)] = title
+    # One object can have several pod templates.
+    repeated = Counter(titles.values())
+    for workload in workloads:
+        name = make_pod_name(workload)
+        if repeated[titles[name]] > 1:
+            titles[name] += f", pod {workload.number}"
+    return titles
 
 
 def _list_errors(plan: PodPlan, results: Sequence[Ran]) -> list[str]:
@@ -104,10 +121,10 @@ def _list_runs(ran: Ran) -> list[Measured]:
     return [Measured(reading=reading, workloads=workloads) for reading in first_stage]
 
 
-def _show_invalid(plan: PodPlan, checked: Checked) -> None:
+def _show_invalid(plan: PodPlan, judged: Judged) -> None:
     """Name the pods that need no node, unless the API servers have said why."""
     for workload in plan.invalid:
-        if not checked.judged.is_rejected(workload):
+        if not judged.is_rejected(workload):
             console.show(
                 f"{printable(workload.origin)}\nRejected: {printable('; '.join(list_errors(workload)))}.", "red"
             )
@@ -135,3 +152,20 @@ def _show_group(trial: Trial, ran: Ran, changes: Sequence[PodChanges]) -> list[i
     if ran.group.plan.cells != trial.cells:
         console.show(f"\nRendered for {', '.join(cell.version for cell in ran.group.plan.cells)}:", "bold")
     return [ran.code, trial.mode.show(gather(ran.select_usable()))]
+
+
+def _build_document(
+    verdict: CheckVerdict, pods: Sequence[PodChanges], failures: Sequence[str], not_measured: Sequence[JSON]
+) -> JSON:
+    """Return the document of `lab check`, with what the nodes add. ``failures`` are why ``--strict`` fails."""
+    document = build_document(verdict)
+    del document["passed"]
+    del document["failures"]
+    document["strict_failures"] = list(failures)
+    for part in document["not_judged"]:
+        part["fails_strict"] = part.pop("fails")
+    for measured in pods:
+        document["entries"] += [describe_entry(entry, measured.before, measured.now) for entry in measured.entries]
+        reason = f"its pod lacks an answer on {measured.before.label} or {measured.now.label}"
+        document["not_compared"] += [{**describe_subject(subject), "reason": reason} for subject in measured.uncompared]
+    return document | {"not_measured": list(not_measured)}

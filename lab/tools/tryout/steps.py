@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from contextlib import ExitStack, nullcontext, redirect_stdout
 
-from lab.core.model import EXIT_UNKNOWN, Interrupted, LabError, NodeError, UsageError
+from lab.core.model import EXIT_UNKNOWN, JSON, Interrupted, LabError, NodeError, UsageError
 from lab.terminal import console
 from lab.tools.check.servers import Servers
 from lab.tools.reader.file_parts import InputParts, read_parts
@@ -18,7 +18,7 @@ from lab.tools.tryout.live import Live
 from lab.tools.tryout.output import opening
 from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
 from lab.tools.tryout.reading import find_pods, read
-from lab.tools.tryout.report import TryReport, choose_exit_code, report
+from lab.tools.tryout.report import choose_exit_code, report
 from lab.tools.tryout.request import Nodes, TryFlags
 from lab.tools.tryout.run import run_groups
 from lab.tools.tryout.trial import Trial, set_up
@@ -50,31 +50,31 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
 
 def _check_first(
     trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
-) -> TryReport:
+) -> tuple[JSON, int]:
     """Return the report from local nodes. The verdict of the API servers is printed whatever happens to the pods."""
     # Only the pods of a chart depend on the servers. Any other problem with the pods is reported before they start.
     source = None if parts.charts else find_pods(trial, reader, parts, {})
     servers = Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say)
     exchanges = servers.ask(trial.cells, parts)
     source = source or find_pods(trial, reader, parts, exchanges)
-    checked = objects.conclude(trial, source, exchanges)
+    verdict, judged = objects.conclude(trial, source, exchanges)
     try:
-        plan = plan_pods(trial, source.workloads, checked.judged, folders)
+        plan = plan_pods(trial, source.workloads, judged, folders)
         if plan.groups:
-            opening.announce(checked.verdict)
+            opening.announce(verdict)
         for group in plan.groups:
-            for cell, answers in checked.judged.by_version.items():
+            for cell, answers in judged.by_version.items():
                 answers.hand_over(cell, group.lab.experiment, group.submitted)
         results = run_groups(plan.groups, on_kept)
     except BaseException:
-        opening.show(checked.verdict, (), source.finder.exclusions, len(source.workloads))
+        opening.show(verdict, (), source.finder.exclusions, len(source.workloads))
         raise
-    return report(trial, source, checked, plan, results)
+    return report(trial, source, verdict, judged, plan, results)
 
 
 def _check_on_the_nodes(
     trial: Trial, reader: InputReader, parts: InputParts, folders: ExitStack, on_kept: OnKept
-) -> TryReport:
+) -> tuple[JSON, int]:
     """Return the report from one remote node for each version, which judges the objects and then runs the pods."""
     source = find_pods(trial, reader, parts, {})
     plan = plan_pods(trial, source.workloads, Judged(trial.cells, {}), folders)
@@ -83,18 +83,18 @@ def _check_on_the_nodes(
     with_pods = {cell for group in groups for cell in group.plan.cells}
     if others := tuple(cell for cell in trial.cells if cell not in with_pods):
         groups.append(plan_without_pods(trial, others, folders))
-    results = run_groups([remote_check.add_stage(group, source.objects) for group in groups], on_kept)
+    results = run_groups([remote_check.add_stage(group, parts) for group in groups], on_kept)
     codes = [ran.code for ran in results]
     try:
-        exchanges = remote_check.read_exchanges(results, source.objects)
+        exchanges = remote_check.read_exchanges(results, parts)
         if not exchanges:
             errors = [ran.error for ran in results if ran.error]
             raise errors[0] if errors else NodeError("no API server has answered; see the errors above")
-        checked = objects.conclude(trial, source, exchanges)
+        verdict, judged = objects.conclude(trial, source, exchanges)
     except (LabError, Interrupted) as error:
         error.exit_code = choose_exit_code([error.exit_code, *codes])
         raise
-    return report(trial, source, checked, plan, results)
+    return report(trial, source, verdict, judged, plan, results)
 
 
 def _require_plan(plan: PodPlan, *, is_rented: bool) -> None:

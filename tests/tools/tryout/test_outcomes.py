@@ -12,7 +12,7 @@ from lab.manifest.pods import make_pod_name
 from lab.terminal import console
 from lab.tools.tryout.limits.trials import Target, read_trial
 from lab.tools.tryout.output import all_pods, images
-from lab.tools.tryout.output.titles import choose_titles
+from lab.tools.tryout.report import choose_titles
 from lab.tools.tryout.rounds import parse_round
 from lab.workloads.pod_history.timeline import Event, Kind, Limit
 from lab.workloads.watch import stage

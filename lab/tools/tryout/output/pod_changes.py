@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from lab.answers.differences import OUTCOME, Difference, Direction, Impact, Timing
@@ -15,7 +15,7 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.read import KeyPath
 from lab.manifest.workloads import Workload
 from lab.report.changes.effects import Change, Effect, split_quantity
-from lab.report.changes.entries import ChangeEntry, list_entries
+from lab.report.changes.entries import ChangeEntry, group_changes, list_entries
 from lab.report.changes.quantities import Quantity
 from lab.report.changes.sides import build_attempt_side
 from lab.report.changes.subjects import NODE, Subject
@@ -23,6 +23,7 @@ from lab.report.diff import compare as diff
 from lab.results.reading import Reading
 from lab.tools.check.comparing import Comparison
 from lab.tools.check.pods import POD
+from lab.tools.check.verdict import CheckVerdict
 from lab.tools.tryout.kernel_stage import read_failures
 from lab.tools.tryout.output.advice import PodAnswer, describe_answer
 from lab.tools.tryout.rounds import parse_round
@@ -138,6 +139,27 @@ def _is_about_the_input(quantity: Quantity, pods: Mapping[str, Subject], is_watc
     is_timed = answer.is_timed or answer.path.startswith(_REPORTED_RESOURCES)
     is_momentary = is_timed and (is_watch or answer.impact is Impact.REPORT)
     return quantity.key[1] in pods and answer.request.source is not Source.WORKLOAD and not is_momentary
+
+
+def drop_measured(verdict: CheckVerdict, pods: Sequence[PodChanges]) -> CheckVerdict:
+    """Return the verdict with the changes of class of only those pods that the nodes have not compared.
+
+    So a changed class is reported once: from the nodes, with its consequences, or else from the API servers.
+    """
+    measured = set()
+    for pod_changes in pods:
+        changed = [owner for entry in pod_changes.entries if entry.effect is Effect.CLASS for owner, _ in entry.members]
+        measured |= {(pod_changes.before, pod_changes.now, identify_workload(owner)) for owner in changed}
+    comparisons = []
+    for comparison in verdict.comparisons:
+        others = [entry for entry in comparison.entries if entry.effect is not Effect.CLASS]
+        changes = [
+            change for entry in comparison.entries if entry.effect is Effect.CLASS for change in entry.list_all()
+        ]
+        pair = (comparison.before, comparison.now)
+        kept = group_changes(change for change in changes if (*pair, identify_workload(change.owner)) not in measured)
+        comparisons.append(replace(comparison, entries=sorted([*others, *kept], key=lambda entry: entry.effect)))
+    return replace(verdict, comparisons=comparisons)
 
 
 def identify_workload(subject: Subject) -> Hashable:
