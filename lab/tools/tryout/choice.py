@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab.core.model import UsageError
 from lab.tools.tryout.live import Live
-from lab.tools.tryout.modes import Cgroups, Cpu, FindLimit, FixedWatch, KeptWatch, Mode, SettlingWatch
+from lab.tools.tryout.modes import Cgroups, Cpu, FindLimit, Mode, Watch
 from lab.tools.tryout.request import TryFlags
 
 
@@ -35,9 +35,7 @@ def _choose_class(flags: TryFlags) -> type[Mode]:
         return Cpu if flags.cpu else Cgroups
     if flags.find_limit:
         return FindLimit
-    if flags.keep:
-        return KeptWatch
-    return FixedWatch if flags.duration_s else SettlingWatch
+    return Watch
 
 
 def _list_node_flags(flags: TryFlags) -> list[str]:

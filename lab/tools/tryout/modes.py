@@ -183,41 +183,25 @@ class Watch(Mode):
         limits = sizing.measure_limits(workloads)
         return sizing.Size(max(1, min(limits.cpus, most_cpus or limits.cpus)), limits.memory_mib)
 
+    def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
+        """Kept pods go on running. Others are deleted after ``--duration``, or else once every pod has settled."""
+        if self.keeps:
+            return (SAMPLING_STAGE,)
+        if self.duration_s:
+            return (LIFE_STAGE,)
+        return (build_extended_stage(workloads),)
+
     def show(self, shown: Shown) -> int:
         """See :class:`Mode`."""
         return images.show(shown.workloads, shown.titles, shown.readings)
 
-
-class SettlingWatch(Watch):
-    """The watch lasts until every pod has settled. The pods are then deleted."""
-
-    def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
-        return (build_extended_stage(workloads),)
-
     def show_unfinished(self, shown: Shown, error: BaseException) -> None:
-        """Print the answer of each version whose pods were watched until the run was interrupted."""
+        """Print the answer of each version whose watch was extended until the run was interrupted."""
         readings = [reading for reading in shown.readings["watch"] if EXTENSION_FILE in reading.raw()]
         if readings and isinstance(error, Interrupted):
             versions = " and ".join(reading.cell.label for reading in readings)
             console.show(f"\nInterrupted. This is the answer so far, on {versions}.", "bold")
             images.show(shown.workloads, shown.titles, {"watch": readings})
-
-
-class FixedWatch(Watch):
-    """``--duration``: the watch lasts that long. The pods are then deleted."""
-
-    def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
-        return (LIFE_STAGE,)
-
-
-class KeptWatch(Watch):
-    """``--keep``: the pods go on running after the watch."""
-
-    def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
-        """See :class:`Mode`."""
-        return (SAMPLING_STAGE,)
 
 
 class FindLimit(Watch):

@@ -5,8 +5,10 @@ import pytest
 from lab.core.model import UsageError
 from lab.tools.tryout import modes
 from lab.tools.tryout.choice import choose_mode
+from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE
 from lab.tools.tryout.live import Live
 from lab.tools.tryout.request import TryFlags
+from lab.tools.tryout.rounds import EXTENSION_FILE
 from lab.tools.tryout.sizing import Size
 
 
@@ -20,9 +22,9 @@ def choose(**flags):
         ({}, modes.Cgroups, ["kernel"], False),
         ({"keep": True}, modes.Cgroups, ["kernel"], True),
         ({"cpu": True}, modes.Cpu, ["kernel", "cpu"], True),
-        ({"real_images": True}, modes.SettlingWatch, ["watch"], True),
-        ({"real_images": True, "duration_s": 5}, modes.FixedWatch, ["watch"], True),
-        ({"real_images": True, "duration_s": 5, "keep": True}, modes.KeptWatch, ["watch"], True),
+        ({"real_images": True}, modes.Watch, ["watch"], True),
+        ({"real_images": True, "duration_s": 5}, modes.Watch, ["watch"], True),
+        ({"real_images": True, "duration_s": 5, "keep": True}, modes.Watch, ["watch"], True),
         ({"real_images": True, "keep": True, "find_limit": True}, modes.FindLimit, ["watch"], True),
     ],
 )
@@ -31,6 +33,13 @@ def test_the_flags_select_one_mode(flags, mode, stages, needs_pods):
     assert type(chosen) is mode
     assert [stage.name for stage in chosen.list_stages([])] == stages
     assert (chosen.needs_pods, chosen.keeps) == (needs_pods, "keep" in flags)
+
+
+def test_the_flags_decide_how_a_watch_ends():
+    [settling] = choose(real_images=True).list_stages([])
+    assert settling.checkpoint == EXTENSION_FILE
+    assert choose(real_images=True, duration_s=5).list_stages([]) == (LIFE_STAGE,)
+    assert choose(real_images=True, duration_s=5, keep=True).list_stages([]) == (SAMPLING_STAGE,)
 
 
 def test_live_gets_the_flags_of_kubectl():
