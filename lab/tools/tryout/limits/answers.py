@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 
 from lab.core.formatting import format_size
-from lab.tools.tryout.limits import choice, loads
+from lab.rules.expected import REGULAR_CONTAINER
+from lab.tools.tryout.limits import choice
 from lab.tools.tryout.limits.bounds import FULL_NODE
 from lab.tools.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
 from lab.tools.tryout.limits.narration import describe_limit, format_limit
 from lab.tools.tryout.limits.search import EXTENSION, Search
 from lab.tools.tryout.limits.state import LimitSearch, Standing
-from lab.tools.tryout.limits.trials import Target, read_mib
+from lab.tools.tryout.limits.trials import Target, is_meant_to_complete, read_mib
 from lab.tools.tryout.memory import has_pressure_counters
 from lab.tools.tryout.rounds import POD_LEVEL, Round
 from lab.tools.tryout.traffic import Traffic
@@ -76,10 +77,28 @@ def _find_last_survived(search: Search, target: Target) -> Round:
 
 
 def find_unfinished(search: Search, target: Target, jobs: Set[str]) -> list[Target]:
-    """Return the loads that had not completed in the round that confirmed a limit."""
+    """Return the containers that should complete, have not, and can make work for a target, including itself.
+
+    This concerns the round that confirmed its limit. Before such a load ends, its peak is only a lower bound.
+    ``jobs`` are the pods that their controller expects to complete. Another pod that is never restarted may be a
+    server, so a container of it that listens is no load. Pods find each other only through Services.
+
+    For example, a bare pod with ``restartPolicy: Never`` has a server on port 80 and a client that still runs. The
+    client is an unfinished load, so neither container gets a limit. The server alone would not hold anything up.
+    """
     if choice.list_survivors(search.targets[target].trials)[-1].has_completed:
         return []
-    return loads.list_unfinished(_find_last_survived(search, target), target, jobs)
+    watch = _find_last_survived(search, target)
+    reachable = watch.pods if watch.pods[target.pod].has_services else [target.pod]
+    unfinished = []
+    for pod in reachable:
+        if pod not in jobs and not is_meant_to_complete(watch, pod):
+            continue
+        servers = () if pod in jobs else watch.list_listening(pod)
+        for name, container in watch.pods[pod].containers.items():
+            if container.kind == REGULAR_CONTAINER and not container.has_succeeded and name not in servers:
+                unfinished.append(Target(pod, name))
+    return unfinished
 
 
 def explain_unfinished(search: Search, target: Target, unfinished: Sequence[Target]) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from lab.core.formatting import format_size
 from lab.tools.tryout.limits.choice import NO_LIMIT, Purpose, Trial, TrialOutcome
 from lab.tools.tryout.limits.search import Search, is_cut_short
 from lab.tools.tryout.limits.state import Standing
@@ -22,11 +21,6 @@ def format_limit(limit_mib: float) -> str:
 def describe_limit(limit_mib: float) -> str:
     """Return ``with 128Mi`` or ``without a limit``."""
     return "without a limit" if limit_mib == NO_LIMIT else f"with {format_limit(limit_mib)}"
-
-
-def format_peak(trial: Trial) -> str:
-    """Return the peak without the page cache."""
-    return "not measured" if trial.peak_mib is None else format_size(trial.peak_mib)
 
 
 def describe_trial(trial: Trial) -> str:

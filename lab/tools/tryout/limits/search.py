@@ -160,7 +160,10 @@ class Search:
         trial = item.trials[-1]
         is_blocked = trial.outcome is TrialOutcome.BLOCKED and not self._may_be_released(target)
         if trial.outcome is TrialOutcome.STARVED:
-            _repeat_or_give_up(item)
+            # The wish stays as it is, so the round is repeated.
+            recent = [earlier.outcome for earlier in item.trials[-MOST_STARVED_ROUNDS:]]
+            if recent == [TrialOutcome.STARVED] * MOST_STARVED_ROUNDS:
+                item.standing = Standing.OTHER_PROBLEM
         elif is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
             item.standing = Standing.OTHER_PROBLEM
         elif trial.outcome.is_failure and trial.limit_mib == NO_LIMIT:
@@ -220,13 +223,6 @@ class Search:
         changes = list_changes(self.rounds[0], limits, target.pod)
         quantity = changes.get(target.container, {}).get("limits")
         return parse_memory_bytes(quantity) / MIB if quantity else limits[target]
-
-
-def _repeat_or_give_up(item: LimitSearch) -> None:
-    """After a round on a starved node, the wish stays as it is."""
-    recent = item.trials[-MOST_STARVED_ROUNDS:]
-    if [trial.outcome for trial in recent] == [TrialOutcome.STARVED] * MOST_STARVED_ROUNDS:
-        item.standing = Standing.OTHER_PROBLEM
 
 
 def is_cut_short(trial: Trial) -> bool:

@@ -8,7 +8,7 @@ from itertools import groupby
 
 import yaml
 
-from lab.core.formatting import count
+from lab.core.formatting import count, format_size
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
@@ -28,7 +28,7 @@ from lab.tools.tryout.limits.answers import (
 )
 from lab.tools.tryout.limits.bounds import find_violation
 from lab.tools.tryout.limits.choice import TrialOutcome
-from lab.tools.tryout.limits.narration import describe_trial, format_limit, format_peak
+from lab.tools.tryout.limits.narration import describe_trial, format_limit
 from lab.tools.tryout.limits.resources import list_changes, merge_memory
 from lab.tools.tryout.limits.search import Search, is_cut_short
 from lab.tools.tryout.limits.state import LimitSearch, Standing
@@ -152,7 +152,8 @@ def _list_rows(item: LimitSearch) -> list[list[str]]:
         numbers, trials = zip(*group, strict=True)
         rounds = f"round {numbers[0]}" if len(numbers) == 1 else f"rounds {numbers[0]}-{numbers[-1]}"
         highest = max(trials, key=lambda trial: trial.peak_mib or 0)
-        rows.append([f"  {rounds}", format_limit(limit_mib), format_peak(highest), outcome])
+        peak = "not measured" if highest.peak_mib is None else format_size(highest.peak_mib)
+        rows.append([f"  {rounds}", format_limit(limit_mib), peak, outcome])
     return rows
 
 
