@@ -11,7 +11,6 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.turns import count_turns
 from lab.results.reading import Reading
-from lab.stages.common.admissions.records import read_admissions
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing
 from lab.terminal import console
@@ -38,7 +37,8 @@ def show(
     if "cpu" in readings:
         console.show("")
         codes.append(_show_cpu(workloads, readings["cpu"]))
-    _show_substitutions(titles, runs)
+    console.show("")
+    substitutions.show(substitutions.read_admitted(titles, runs))
     if (turns := count_turns(runs[0].raw())) > 1:
         console.show(f"The pods do not fit on one node together, so they ran on it in {turns} turns.", "dim")
     memory_class = runs[0].environment.must_agree["memory_class"]
@@ -83,23 +83,14 @@ def _show_pod(pod: MeasuredPod) -> None:
         console.show("`lab why` computes the marked values incorrectly: please report this with your manifest.", "red")
 
 
-def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
-    by_title = {}
-    for run in readings:
-        for name, admission in read_admissions(run.raw()).items():
-            if admission.qos and name in titles:
-                by_title[titles[name]] = admission
-    console.show("")
-    substitutions.show(by_title)
-
-
 def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int:
     code = EXIT_OK
     rows = []
     for workload in workloads:
         row = [printable(workload.title)]
         for run in readings:
-            cores = _read_cores(run, make_pod_name(workload))
+            pods = (run.view or {}).get("pods", {})
+            cores = pods.get(make_pod_name(workload), {}).get("cores")
             if cores is None:
                 row.append("not measured")
                 code = EXIT_UNKNOWN
@@ -122,9 +113,3 @@ def _explain_missing_cpu(reading: Reading) -> str:
     if reading.problem or not isinstance(reading.observation, Shares):
         return reading.problem
     return explain_missing(reading.observation)
-
-
-def _read_cores(reading: Reading, pod: str) -> float | None:
-    pods = (reading.view or {}).get("pods", {})
-    cores: float | None = pods.get(pod, {}).get("cores")
-    return cores

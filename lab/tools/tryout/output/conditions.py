@@ -12,7 +12,7 @@ from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.owners import select_owner
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
-from lab.stages.common.admissions.records import Admission, read_admissions
+from lab.stages.common.admissions.records import Admission
 from lab.stages.common.collecting.context import REJECTED_OBJECTS
 from lab.terminal import console
 from lab.tools.tryout.output import substitutions
@@ -30,30 +30,22 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     """Return what the API server said about an accepted pod, and the substitutions that decide its outcome."""
     if admission is None or not admission.qos:
         return []
+    remarks = []
+    if hook := find_install_hook(workload):
+        turn = "before the other pods" if hook == PRE_INSTALL else "once the other pods are ready, or after --duration"
+        remarks.append(f"a Helm {hook} hook: it starts {turn}, and has to complete; the lab does not retry it")
+    if workload.kind != "Pod" and not select_owner(workload):
+        remarks.append(f"the API server judged only its pod, and not the {workload.kind} itself")
     deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES)
     if has_refused_replica(admission) and not console.is_verbose():
         # That a rollout cannot complete only follows from the refusal.
         admission = replace(admission, rollout="")
-    return [*_describe_hook(workload), *_describe_unjudged(workload), *admission.remarks, *deciding]
+    return [*remarks, *admission.remarks, *deciding]
 
 
 def has_refused_replica(admission: Admission | None) -> bool:
     """Return whether the API server admitted only some of a workload's replicas."""
     return bool(admission and admission.replicas and admission.replicas["rejection"])
-
-
-def _describe_unjudged(workload: Workload) -> list[str]:
-    if workload.kind == "Pod" or select_owner(workload):
-        return []
-    return [f"the API server judged only its pod, and not the {workload.kind} itself"]
-
-
-def _describe_hook(workload: Workload) -> list[str]:
-    hook = find_install_hook(workload)
-    if not hook:
-        return []
-    turn = "before the other pods" if hook == PRE_INSTALL else "once the other pods are ready, or after --duration"
-    return [f"a Helm {hook} hook: it starts {turn}, and has to complete; the lab does not retry it"]
 
 
 def describe_network(has_services: Mapping[str, bool]) -> str:
@@ -78,12 +70,9 @@ def show_node(readings: Sequence[Reading], watched_s: float) -> None:
 
 def show_changes(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
     """Print the substitutions, unless every pod gets them, and the objects that could not be created."""
-    admitted = {}
+    admitted = substitutions.read_admitted(titles, readings)
     rejections = []
     for run in readings:
-        for name, admission in read_admissions(run.raw()).items():
-            if admission.qos and name in titles:
-                admitted[titles[name]] = admission
         for line in run.raw().get(REJECTED_OBJECTS, "").splitlines():
             rejections.append((run.cell.version, line))
     rows = [row for admission in admitted.values() for row, _ in list_applied(admission.effects)]

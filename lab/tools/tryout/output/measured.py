@@ -29,8 +29,6 @@ from lab.workloads.pod_history.downward_api import find_node_sized_variables
 class VersionResult:
     """A pod on one version. It has either a ``failure`` or its trees."""
 
-    qos: str | None
-    """The class that the dry run gave it."""
     messages: Sequence[TableLine]
     failure: StartFailure | None = None
     observed: PodTree | None = None
@@ -106,25 +104,22 @@ def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[Versi
 def _read_result(
     workload: Workload, run: Reading, admission: Admission | None, failure: StartFailure | None
 ) -> VersionResult:
-    qos = admission.qos if admission else None
     messages = []
     if admission:
         deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
         messages += [TableLine(text, "yellow") for text in admission.remarks + deciding]
     if failure:
-        if qos:
-            messages.append(TableLine(f"admitted as {qos}", "bold"))
+        if admission and admission.qos:
+            messages.append(TableLine(f"admitted as {admission.qos}", "bold"))
         messages.append(TableLine(failure.text, "red"))
-        return VersionResult(qos=qos, messages=messages, failure=failure)
+        return VersionResult(messages=messages, failure=failure)
     assert isinstance(run.observation, NodeSnapshot)
     pod = run.observation.pods[make_pod_name(workload)]
     if listed := pod.listed:
         messages += [
             TableLine(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))
         ]
-    return VersionResult(
-        qos=qos, messages=messages, observed=tree.build_observed(pod), computed=_compute_tree(workload, run)
-    )
+    return VersionResult(messages=messages, observed=tree.build_observed(pod), computed=_compute_tree(workload, run))
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:

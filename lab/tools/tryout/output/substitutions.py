@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Set
+from collections.abc import Mapping, Sequence, Set
 
 from lab.core.texts import printable
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.table import list_applied
 from lab.manifest.workloads import Workload
-from lab.stages.common.admissions.records import Admission, format_substitutions
+from lab.results.reading import Reading
+from lab.stages.common.admissions.records import Admission, format_substitutions, read_admissions
 from lab.terminal import console
-from lab.terminal.console import is_verbose
 
 CGROUP_VALUES = frozenset({"pod.pod", "pod.container", "container.oom_score_adj"})
 """The values that `lab try` shows, as the rows of the substitution table declare them."""
@@ -32,9 +32,19 @@ def list_deciding(workload: Workload, admission: Admission, values: Set[str]) ->
     return lines
 
 
+def read_admitted(titles: Mapping[str, str], readings: Sequence[Reading]) -> dict[str, Admission]:
+    """Return the admission of each pod by its title, from the last version that accepted it."""
+    admitted = {}
+    for run in readings:
+        for name, admission in read_admissions(run.raw()).items():
+            if admission.qos and name in titles:
+                admitted[titles[name]] = admission
+    return admitted
+
+
 def show(by_pod: Mapping[str, Admission]) -> None:
     """Print the kinds of substitution, or with ``--verbose`` what each of them changed in which pod."""
-    if is_verbose():
+    if console.is_verbose():
         lines = {title: admission.substitutions for title, admission in by_pod.items()}
         for line in format_substitutions(lines):
             console.show(printable(line), "dim")

@@ -166,9 +166,7 @@ def test_only_pods_whose_values_differ_have_a_tree(capsys, caplog):
         results = {}
         for number, weight in enumerate(weights):
             observed = PodTree(qos="Burstable", parent="burstable", files={WEIGHT: weight}, branches=())
-            results[f"v1.3{number}.0"] = VersionResult(
-                qos="Burstable", messages=[TableLine(note)] if note else [], observed=observed
-            )
+            results[f"v1.3{number}.0"] = VersionResult(messages=[TableLine(note)] if note else [], observed=observed)
         return MeasuredPod(title=title, caveats=(), results=results)
 
     pods = [build("plain", 1, 1), build("heavy", 1, 2), build("noted", 1, 1, note="a note")]

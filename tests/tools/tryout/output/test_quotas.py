@@ -59,13 +59,13 @@ def test_an_uncertain_share_of_a_quota_is_named(tmp_path, capsys, workload, cave
 
 
 def test_substitutions_take_one_line(capsys, monkeypatch):
-    monkeypatch.setattr(substitutions, "is_verbose", lambda: False)
+    monkeypatch.setattr(substitutions.console, "is_verbose", lambda: False)
     substitutions.show(SUBSTITUTIONS)
     assert capsys.readouterr().out == "Substituted: defaults, placement. --verbose has the details.\n"
 
 
 def test_verbose_lists_the_substitutions_by_pod(capsys, monkeypatch):
-    monkeypatch.setattr(substitutions, "is_verbose", lambda: True)
+    monkeypatch.setattr(substitutions.console, "is_verbose", lambda: True)
     substitutions.show(SUBSTITUTIONS)
     assert "Substituted in Deployment a:\n  placement (nodeSelector, affinity): removed\n" in capsys.readouterr().out
 
