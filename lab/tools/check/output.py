@@ -69,7 +69,7 @@ def lay_out_limits(gaps: Iterable[Line], remarks: Iterable[str]) -> Iterator[Lin
 
 
 def _count_classes(verdict: CheckVerdict) -> str:
-    answers = [result.answers.get(verdict.versions[-1]) for result in verdict.results if result.gap is None]
+    answers = [result.answers.get(verdict.versions[-1]) for result in verdict.judged]
     classes = Counter(answer.qos for answer in answers if answer and answer.qos)
     return ", ".join(f"{number} {qos}" for qos, number in classes.most_common())
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.manifest.numbers import convert_numerals
-from lab.manifest.workloads import Object, get_group, get_mapping
+from lab.manifest.workloads import Object, get_group, get_mapping, list_mappings
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _STORED_METADATA = (
@@ -62,7 +62,7 @@ def _remove_stored_fields(obj: JSON) -> None:
         _remove_label_keys(spec)
     elif _is_core(obj, "Service"):
         spec.pop("healthCheckNodePort", None)
-        for port in _list_parts(spec, "ports"):
+        for port in list_mappings(spec, "ports"):
             port.pop("nodePort", None)
     elif obj["kind"] == "Job" and get_group(obj) == "batch" and not spec.get("manualSelector"):
         spec.pop("selector", None)
@@ -72,24 +72,18 @@ def _remove_stored_fields(obj: JSON) -> None:
 
 def _remove_label_keys(spec: JSON) -> None:
     """Remove the keys that the API server has merged into the selectors of a pod. It refuses to merge them again."""
-    terms = _list_parts(spec, "topologySpreadConstraints")
+    terms = list_mappings(spec, "topologySpreadConstraints")
     for name in ("podAffinity", "podAntiAffinity"):
         affinity = _get_part(_get_part(spec, "affinity"), name)
-        terms += _list_parts(affinity, "requiredDuringSchedulingIgnoredDuringExecution")
-        for preference in _list_parts(affinity, "preferredDuringSchedulingIgnoredDuringExecution"):
+        terms += list_mappings(affinity, "requiredDuringSchedulingIgnoredDuringExecution")
+        for preference in list_mappings(affinity, "preferredDuringSchedulingIgnoredDuringExecution"):
             terms.append(_get_part(preference, "podAffinityTerm"))
     for term in terms:
-        expressions = _list_parts(_get_part(term, "labelSelector"), "matchExpressions")
+        expressions = list_mappings(_get_part(term, "labelSelector"), "matchExpressions")
         merged = [expression.get("key") for expression in expressions]
         for field in ("matchLabelKeys", "mismatchLabelKeys"):
             if isinstance(term.get(field), list):
                 term[field] = [key for key in term[field] if key not in merged]
-
-
-def _list_parts(obj: JSON, key: str) -> list[JSON]:
-    """Return the mappings in a list of an object, for editing."""
-    parts = obj.get(key)
-    return [part for part in parts if isinstance(part, dict)] if isinstance(parts, list) else []
 
 
 def _remove_addresses(spec: JSON) -> None:
@@ -117,7 +111,7 @@ def remove_assigned(stored: JSON) -> JSON:
         spec = _get_part(stored, "spec")
         for key in _ASSIGNED:
             spec.pop(key, None)
-        for port in _list_parts(spec, "ports"):
+        for port in list_mappings(spec, "ports"):
             port.pop("nodePort", None)
     return stored
 

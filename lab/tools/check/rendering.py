@@ -117,21 +117,18 @@ def _get_last(history: Mapping[str, ChartRendering]) -> ChartRendering:
     return last
 
 
-def _describe_error(history: Mapping[str, ChartRendering]) -> str:
-    """Return the last error, with its version unless every version has one."""
-    errors = {label: rendering.error for label, rendering in history.items() if rendering.error}
-    *_, label = errors
-    return errors[label] if len(errors) == len(history) else f"for {label}: {errors[label]}"
-
-
 def _describe_variant(history: Mapping[str, ChartRendering]) -> Unjudged | None:
     """Return the part for values with which a chart does not render on some version."""
-    if not any(rendering.error for rendering in history.values()):
+    errors = {label: rendering.error for label, rendering in history.items() if rendering.error}
+    if not errors:
         return None
+    # The last error names its version, unless every version has one.
+    *_, label = errors
+    error = errors[label] if len(errors) == len(history) else f"for {label}: {errors[label]}"
     is_new = any(new.error and not old.error for old, new in pairwise(history.values()))
     causes = (rendering.gap for rendering in history.values() if rendering.gap)
     gap = next(causes, Gap.NO_LONGER_RENDERS if is_new else Gap.VALUES_FAILED)
     last = _get_last(history).job
     if last.variant.files and gap not in (Gap.CHART_FAILED, Gap.REMOTE_DEPENDENCY):
-        return Unjudged(gap, last.variant.name, VALUES_FILE, _describe_error(history))
-    return Unjudged(gap, last.chart.folder, CHART, _describe_error(history))
+        return Unjudged(gap, last.variant.name, VALUES_FILE, error)
+    return Unjudged(gap, last.chart.folder, CHART, error)
