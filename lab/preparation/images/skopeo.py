@@ -91,19 +91,14 @@ def _list_images(archive: Path, layout: Path) -> dict[str, list[str]]:
     An OCI archive is unpacked to ``layout``: without root, skopeo fails on one that has no directory entries.
     """
     with tarfile.open(archive) as tar:
-        files = _open_files(tar)
+        files = {}
+        for member in tar:
+            if file := tar.extractfile(member):
+                files[member.name.removeprefix("./")] = file
         if "manifest.json" in files:
             return _list_docker_images(archive, files["manifest.json"])
         _unpack_layout(files, layout)
     return _list_oci_images(layout)
-
-
-def _open_files(tar: tarfile.TarFile) -> dict[str, IO[bytes]]:
-    files = {}
-    for member in tar:
-        if file := tar.extractfile(member):
-            files[member.name.removeprefix("./")] = file
-    return files
 
 
 def _unpack_layout(files: Mapping[str, IO[bytes]], layout: Path) -> None:
