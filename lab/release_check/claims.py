@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -25,11 +24,6 @@ class Measured:
     attempt: Attempt
     verdict: Verdict | None
     warning: str = ""
-
-    @property
-    def evidence(self) -> str:
-        """The folder of the attempt."""
-        return os.path.relpath(self.attempt.path)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -21,8 +22,6 @@ from lab.report.diff.text import name_values
 from lab.terminal import console
 from lab.terminal.outline import show_lines
 
-NOT_MEASURED = "not measured"
-
 
 def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]) -> None:
     """Print the measured claims that do not hold, with their evidence, and count the others."""
@@ -40,12 +39,15 @@ def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]
         console.show("\nEvidence:")
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
-        console.show_line(f"{number}  {entry.now.evidence}")
+        console.show_line(f"{number}  {os.path.relpath(entry.now.attempt.path)}")
         for remark in _list_remarks(entry):
             console.show(f"- {remark}")
-    warnings = [warning for entry in measured if entry.holds for warning in _list_own_warnings(entry)]
-    _show_list("These hold, with a warning:", warnings)
     holding = [entry for entry in measured if entry.holds]
+    warnings = []
+    for entry in holding:
+        if entry.now and entry.now.warning:
+            warnings.append(f"{_name_claim(entry)} on {entry.job.cell.label}: {entry.now.warning}")
+    _show_list("These hold, with a warning:", warnings)
     unconfirmed = [entry for entry in holding if not entry.before or entry.before.verdict is not Verdict.HELD]
     _show_list(
         "These hold, but are not known to hold on the earlier release:",
@@ -154,7 +156,8 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
 def _format_claims(comparisons: Sequence[ComparedClaim]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
-        verdict = str(entry.now.verdict) if entry.now else NOT_MEASURED
+        assert entry.now is not None
+        verdict = str(entry.now.verdict)
         rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry)])
     return rows
 
@@ -165,13 +168,6 @@ def _list_remarks(entry: ComparedClaim) -> list[str]:
     if differences := entry.contrast.list_differences():
         remarks.insert(0, f"The two attempts also differ in {', '.join(differences)}")
     return remarks
-
-
-def _list_own_warnings(entry: ComparedClaim) -> list[str]:
-    assert entry.now is not None
-    if not entry.now.warning:
-        return []
-    return [f"{_name_claim(entry)} on {entry.job.cell.label}: {entry.now.warning}"]
 
 
 def _name_claim(entry: ComparedClaim) -> str:

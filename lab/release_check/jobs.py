@@ -15,7 +15,6 @@ from lab.results.reading import Reading
 from lab.results.standing import State
 from lab.runner import cores
 from lab.runner.cells import make_cells
-from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, count_parallel_nodes, drop_measured, find_current
@@ -104,10 +103,6 @@ class Job:
         finished = {reading.stage for reading in self.list_finished() if not withholds_values(reading)}
         stages = tuple(stage for stage in self.plan.stages if stage.name not in finished)
         return replace(self.plan, stages=stages)
-
-    def estimate_s(self) -> float:
-        """Estimate the duration of those stages."""
-        return estimate_duration(self.plan_rest(), self.lab)
 
     def count_parallel(self) -> int:
         """Return how many such nodes have cores of their own. Nodes that share cores hide each other's values."""

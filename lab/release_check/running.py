@@ -28,6 +28,7 @@ from lab.core.run_arguments import list_arguments
 from lab.core.scheduler import Scheduler
 from lab.core.signals import interrupt_on_signal
 from lab.release_check.jobs import Job, name_experiment
+from lab.runner.estimate import estimate_duration
 from lab.terminal import console
 
 LOGS = Path("build/experiments")
@@ -46,7 +47,8 @@ class _Task:
 
     @classmethod
     def plan(cls, job: Job, *, is_alone: bool = False) -> _Task:
-        return cls(job, job.estimate_s(), 1 if is_alone else job.count_parallel())
+        expected_s = estimate_duration(job.plan_rest(), job.lab)
+        return cls(job, expected_s, 1 if is_alone else job.count_parallel())
 
 
 def locate_log(job: Job) -> Path:
