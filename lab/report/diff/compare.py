@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -60,19 +61,6 @@ class EffectPair:
             "good": [self.a.good, self.b.good],
             "reference": [self.a.is_reference, self.b.is_reference],
         }
-
-
-class _Values(NamedTuple):
-    """What versions must have in common to share a :class:`Quantity`."""
-
-    key: Key
-    unit: str
-    rule: Rule
-    a: tuple[Point, ...]
-    b: tuple[Point, ...]
-    reference: tuple[bool, bool]
-    repetitions: int
-    change: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -431,7 +419,7 @@ def _can_cores_explain(key: Key, rule: Rule, left: CellResults, right: CellResul
 
 def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
     """Return a row per quantity, which the versions with the same values share."""
-    merged: dict[_Values, list[str]] = {}
+    merged: dict[Quantity, list[str]] = {}
     descriptions: dict[Key, Description] = {}
     for (left, right), label in zip(pairs, labels, strict=True):
         # Published values are a selection, so only there is an absent value no difference.
@@ -443,25 +431,17 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
         for key in keys:
             merged.setdefault(_pair_values(key, left, right), []).append(label)
     rows = []
-    for values, versions in merged.items():
-        row = Quantity(
-            key=values.key,
-            unit=values.unit,
-            a=values.a,
-            b=values.b,
-            versions=tuple(versions),
-            change=values.change,
-            rule=values.rule,
-            reference=values.reference,
-            repetitions=values.repetitions,
-            description=descriptions.get(values.key, Description()),
-        )
-        rows.append(row)
-    positions = _number_keys([*a.cells, *b.cells])
+    for quantity, versions in merged.items():
+        description = descriptions.get(quantity.key, Description())
+        rows.append(replace(quantity, versions=tuple(versions), description=description))
+    # A quantity stands where it last occurs.
+    all_keys = chain.from_iterable(cell.points for cell in (*a.cells, *b.cells))
+    positions = {key: position for position, key in enumerate(all_keys)}
     return sorted(rows, key=lambda row: positions[row.key])
 
 
-def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
+def _pair_values(key: Key, left: CellResults, right: CellResults) -> Quantity:
+    """Return a quantity without its versions and its description."""
     old = tuple(left.points.get(key, ()))
     new = tuple(right.points.get(key, ()))
     unit = left.units.get(key) or right.units.get(key, "")
@@ -473,15 +453,18 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
     change = classify_change(old, new, rule, unit)
     if change == "changed" and _can_cores_explain(key, rule, left, right):
         change = SHARED_CORES
-    return _Values(key, unit, rule, old, new, reference, min(counted, default=1), change)
-
-
-def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:
-    """Return the position at which each quantity last occurs."""
-    keys: list[Key] = []
-    for cell in cells:
-        keys.extend(cell.points)
-    return {key: position for position, key in enumerate(keys)}
+    repetitions = min(counted, default=1)
+    return Quantity(
+        key=key,
+        unit=unit,
+        a=old,
+        b=new,
+        versions=(),
+        change=change,
+        rule=rule,
+        reference=reference,
+        repetitions=repetitions,
+    )
 
 
 def _contrast_sides(a: Side, b: Side, pairs: Sequence[Pair], experiment: Experiment) -> Contrast:
