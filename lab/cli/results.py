@@ -175,7 +175,6 @@ def export(
     """Write every measured value to a CSV file, for pandas or a spreadsheet."""
     from lab.cli.reader import open_results
     from lab.report import export as table
-    from lab.stages import by_name
 
     if target.is_dir():
         raise UsageError(f"{target} is a folder: name the file to write, such as {target / 'results.csv'}")
@@ -183,7 +182,7 @@ def export(
         console.warn(f"{target} gets CSV, whatever its name says: call it {target.with_suffix('.csv')}")
     reader, store = open_results(folder, results)
     _, grid = reader.read_analyses(store)
-    frame = table.build_frame(grid, by_name)
+    frame = table.build_frame(grid)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
     mention_set_aside(grid)

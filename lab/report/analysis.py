@@ -23,6 +23,7 @@ from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import (
     REFERENCE,
     describe_gates_in_sentence,
+    format_versions,
     join_names,
     name_cells,
     name_exactly,
@@ -312,23 +313,6 @@ class Analysis:
         sentences.append(f"To join them, {advise_reruns(plan_reruns(self.group.attempts))}")
         return " ".join(sentences)
 
-    def suggest_measuring_alone(self, cells: Sequence[Cell], stage: str) -> str:
-        """Return a sentence with the command that measures a stage on one node at a time."""
-        attempts = [attempt for attempt in self.group.tables[stage].attempts if attempt.cell in cells]
-        return f"To measure one node at a time, {advise_reruns(plan_reruns(attempts), parallel=1)}"
-
-    def list_lead_headlines(self) -> list[str]:
-        """Return the remaining headlines of the stage that provides the title."""
-        by_stage = list(self.headlines.values())
-        if not by_stage:
-            return []
-        return by_stage[0][1:]
-
-    def collect_other_headlines(self) -> dict[str, list[str]]:
-        """Return the headlines of all stages except the one that provides the title."""
-        by_stage = list(self.headlines.items())
-        return dict(by_stage[1:])
-
     def title(self) -> str:
         """Return the first headline, or else the verdict counts."""
         if by_stage := list(self.headlines.values()):
@@ -505,27 +489,6 @@ def format_value(value: float | int | str | None) -> str:
 def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
     """Return the worst verdict, or None if there is none."""
     return min(verdicts, key=WORST_FIRST.index, default=None)
-
-
-def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str:
-    """Format versions as ``1.34 to 1.36``, or exactly if their minor version has an ``excluded`` release."""
-    partial = {cell.minor for cell in excluded}
-    runs: list[list[int]] = []
-    for minor in sorted({cell.minor for cell in cells} - partial):
-        if runs and runs[-1][-1] == minor - 1:
-            runs[-1].append(minor)
-        else:
-            runs.append([minor])
-    texts: list[str] = []
-    for run in runs:
-        if len(run) > 2:
-            texts.append(f"1.{run[0]} to 1.{run[-1]}")
-        else:
-            texts.extend(f"1.{minor}" for minor in run)
-    texts += [cell.version for cell in cells if cell.minor in partial]
-    if len(texts) == 1:
-        return texts[0]
-    return f"{', '.join(texts[:-1])} and {texts[-1]}"
 
 
 def format_first_sentence(text: str) -> str:

@@ -14,8 +14,7 @@ from lab.core.formatting import MIB, format_mib
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.node import NodeSnapshot
 from lab.report import article_claims as article
-from lab.report.article.remarks import join_with_and
-from lab.report.versions import name_in_sentence
+from lab.report.versions import join_with_and, name_in_sentence
 from lab.results.reading import Reading
 from lab.results.tables import StageTable
 from lab.rules import cgroups, ranking

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 
 import pandas as pd
 
@@ -12,13 +11,12 @@ from lab.report.frames import list_values
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 from lab.results.tables import format_facts
-from lab.stages.common.contract import Stage
 
 COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 
 
-def build_frame(grid: ResultGrid[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
+def build_frame(grid: ResultGrid[Reading]) -> pd.DataFrame:
     """Return the values of all selected attempts. Missing values are empty, never zero.
 
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
@@ -29,7 +27,7 @@ def build_frame(grid: ResultGrid[Reading], stages: Mapping[str, Stage]) -> pd.Da
         for table in group.tables.values():
             environment = format_facts({**group.facts, **table.setup})
             origin = {"environment": environment, "inputs": table.inputs, "reference": str(group.is_reference).lower()}
-            frames.append(list_values(table.attempts, stages, _escape).assign(**origin))
+            frames.append(list_values(table.attempts, _escape).assign(**origin))
     columns = list(COLUMNS)
     if _has_several_tables(grid):
         columns += ["environment", "inputs"]

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import fields
 
 import pandas as pd
 
 from lab.results.reading import Reading
-from lab.stages.common.contract import Stage
+from lab.stages import by_name
 from lab.stages.common.values.declarations import Value
 
 FIELDS = [field.name for field in fields(Value)]
 
 
-def list_values(
-    attempts: Sequence[Reading], stages: Mapping[str, Stage], convert: Callable[[object], object] = lambda value: value
-) -> pd.DataFrame:
+def list_values(attempts: Sequence[Reading], convert: Callable[[object], object] = lambda value: value) -> pd.DataFrame:
     """Return a row per value: ``cell``, ``stage`` and the fields of :class:`Value`.
 
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
@@ -25,7 +23,7 @@ def list_values(
     for attempt in attempts:
         if attempt.observation is None:
             continue
-        for value in stages[attempt.stage].values(attempt.observation):
+        for value in by_name[attempt.stage].values(attempt.observation):
             attributes = [getattr(value, name) for name in FIELDS]
             rows.append([convert(item) for item in (attempt.cell.name, attempt.stage, *attributes)])
     return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterable, Sequence
 
-from lab.core.formatting import count, group_pairs
+from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import Cell, Verdict
 from lab.report.reruns import advise_reruns, plan_missing, read_sampling
 from lab.results.choice import Candidate, Stored, format_attempt, get_facts, get_position, rank
@@ -23,14 +22,7 @@ MESSAGE_COLUMNS = 80
 
 def format_detail(text: str) -> str:
     """Indent and wrap a sentence that follows the first line of an error."""
-    return textwrap.fill(
-        text,
-        MESSAGE_COLUMNS,
-        initial_indent="  ",
-        subsequent_indent="    ",
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
+    return "\n".join(wrap(text, MESSAGE_COLUMNS, indent="  ", hang=2))
 
 
 def describe_stages(lead: str, places: Iterable[tuple[Cell, str]]) -> list[str]:

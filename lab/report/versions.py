@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Gate
@@ -66,6 +66,21 @@ def join_names(names: Sequence[str]) -> str:
     return separator.join(dict.fromkeys(names))
 
 
+def join_with_and(texts: Sequence[str]) -> str:
+    """Join texts as ``a, b and c``."""
+    *others, last = texts
+    return f"{', '.join(others)} and {last}" if others else last
+
+
+def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str:
+    """Format versions as ``1.34 to 1.36``, or exactly if their minor version has an ``excluded`` release."""
+    partial = {cell.minor for cell in excluded}
+    by_minor = {cell.minor: cell for cell in cells if cell.minor not in partial}
+    ranges = _name_versions([by_minor[minor] for minor in sorted(by_minor)], ambiguous=set())
+    releases = [cell.version for cell in cells if cell.minor in partial]
+    return join_with_and(ranges + releases)
+
+
 def name_cells(cells: Sequence[Cell], known: Sequence[Cell], separator: str = "; ") -> str:
     """Name some of the ``known`` cells: ``1.34 to 1.36; 1.37, fix off``.
 
@@ -77,7 +92,8 @@ def name_cells(cells: Sequence[Cell], known: Sequence[Cell], separator: str = ";
     names = []
     for changes in sorted(by_gates):
         members = by_gates[changes]
-        names.append(_add_gates(_name_versions(members, ambiguous), members[0]))
+        versions = join_with_and(_name_versions(members, ambiguous))
+        names.append(_add_gates(versions, members[0]))
     return separator.join(names)
 
 
@@ -85,7 +101,7 @@ def _add_gates(versions: str, cell: Cell) -> str:
     return f"{versions}, {describe_gates(cell)}" if cell.gates else versions
 
 
-def _name_versions(cells: Sequence[Cell], ambiguous: set[int]) -> str:
+def _name_versions(cells: Sequence[Cell], ambiguous: set[int]) -> list[str]:
     """Name sorted cells. Three or more consecutive minor versions become a range."""
     runs: list[list[str]] = []
     continuing_minor = None
@@ -104,6 +120,4 @@ def _name_versions(cells: Sequence[Cell], ambiguous: set[int]) -> str:
             names.append(f"{run[0]} to {run[-1]}")
         else:
             names.extend(run)
-    if len(names) == 1:
-        return names[0]
-    return f"{', '.join(names[:-1])} and {names[-1]}"
+    return names

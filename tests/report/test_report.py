@@ -23,7 +23,7 @@ from lab.claims.language import parse_claims
 from lab.cli.closing import format_totals
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp, UsageError, Verdict
 from lab.report import export, pictures
-from lab.report.analysis import Analysis, build_analyses, format_versions
+from lab.report.analysis import Analysis, build_analyses
 from lab.report.changes.quantities import classify_change
 from lab.report.changes.sides import load_published
 from lab.report.diff import compare as diff
@@ -35,6 +35,7 @@ from lab.report.omissions import describe_mixed
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary
 from lab.report.summary import remarks
+from lab.report.versions import format_versions
 from lab.results.grid import build_grid
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
@@ -104,7 +105,7 @@ def with_verdict(reading: Reading, claim: str, verdict: Verdict, reason: str = "
 
 def export_rows(reading: Reading) -> list[dict[str, str]]:
     """The rows of the attempt's CSV export."""
-    frame = export.build_frame(select([reading]), by_name)
+    frame = export.build_frame(select([reading]))
     text = frame.to_csv(index=False)
     return list(csv.DictReader(io.StringIO(text)))
 
@@ -504,7 +505,7 @@ def test_repetitions_are_distinguished_in_the_table_of_values():
     reading = attempt(BEFORE, "eviction")
     [once] = reading.observation.repetitions
     twice = dataclasses.replace(reading.observation, repetitions=(once, dataclasses.replace(once, repetition=2)))
-    rows = export.build_frame(select([dataclasses.replace(reading, observation=twice)]), by_name)
+    rows = export.build_frame(select([dataclasses.replace(reading, observation=twice)]))
 
     assert set(rows[rows.quantity == "first reclaim after"].repetition) == {1, 2}
 
@@ -532,7 +533,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     selection = select([failed])
     assert "timed out" in summary.render([analysis], selection)
     assert page.build_values_table(analysis, analysis.group.tables["class"], page.RawLines()) == []
-    assert export.build_frame(selection, by_name).empty
+    assert export.build_frame(selection).empty
     assert load_sides([BEFORE], Path("results"), lambda _: [analysis])[0].cells[0].points == {}
 
 

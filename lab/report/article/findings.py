@@ -45,12 +45,7 @@ class Finding:
 
 def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[Finding]:
     """Return a row for each effect measured on any of these cells, bad effects first."""
-    findings = []
-    for claim in analysis.claims:
-        if row := analysis.evaluate_effect(claim, cells):
-            findings.append(_build_finding(analysis, claim, row, cells))
-    findings.sort(key=lambda finding: all(outcome.good is not False for outcome in finding.outcomes))
-    return findings
+    return [_build_finding(analysis, row.claim, row, cells) for row in analysis.effects(cells)]
 
 
 def is_near(measured: float, published: float) -> bool:

@@ -11,7 +11,7 @@ from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import values as article_values
 from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, Finding, list_findings
-from lab.report.versions import name_cells
+from lab.report.versions import join_with_and, name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 
@@ -141,9 +141,3 @@ def _describe_versions(cells: Sequence[Cell]) -> str:
     if not pairs:
         return ""
     return f"Releases are matched by minor version: {join_with_and(list(dict.fromkeys(pairs)))}."
-
-
-def join_with_and(texts: Sequence[str]) -> str:
-    """Join texts as ``a, b and c``."""
-    *others, last = texts
-    return f"{', '.join(others)} and {last}" if others else last

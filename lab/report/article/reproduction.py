@@ -11,8 +11,7 @@ from lab.core.model import Cell, Verdict
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, get_worst
 from lab.report.article import values as article_values
-from lab.report.article.remarks import join_with_and
-from lab.report.versions import name_in_sentence
+from lab.report.versions import join_with_and, name_in_sentence
 from lab.results.reading import Reading
 
 CellsByStage = Mapping[str, Sequence[Cell]]

@@ -147,7 +147,7 @@ def _write_brief_entry(entry: ChangeEntry, layout: Layout) -> Iterator[Line]:
         yield Line(where, 2)
         yield from (Line(text, 2) for text in _describe_example(example))
         yield from (Line(text, 2) for text in _count_other_reasons(entry, example))
-        yield from (Line(text, 2) for text in _describe_consequences(entry, example))
+        yield from (Line(text, 2) for text in _describe_consequences(entry))
         yield from (Line(text, 2) for text in _list_caveats(entry))
     if entry.effect < Effect.DEFAULT and (evidence := layout.locate_evidence(example.quantity)):
         yield Line(f"Evidence: {evidence}", 2)
@@ -217,7 +217,7 @@ def _count_other_reasons(entry: ChangeEntry, example: Change) -> Iterator[str]:
         yield f"{len(reasons)} such reasons in all; --verbose lists them."
 
 
-def _describe_consequences(entry: ChangeEntry, example: Change) -> Iterator[str]:
+def _describe_consequences(entry: ChangeEntry) -> Iterator[str]:
     """Yield a sentence for each set of pods that have the same further changes."""
     shown = entry.consequences[:MAX_CONSEQUENCES]
     by_members = group_pairs((frozenset(below.members), below) for below in shown)

@@ -17,7 +17,6 @@ from lab.report.versions import REFERENCE
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
 from lab.stages import by_name
-from lab.stages.common.contract import Stage
 from lab.stages.common.values.declarations import SAMPLED, SECONDS, Rule, Value
 
 
@@ -118,12 +117,8 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
         inputs |= get_parameters(attempt)
     measured = []
     for cell in cells:
-        results = replace(
-            _collect_points(cell, observed, analyses[0].stages),
-            effects=_collect_effects(cell, analyses),
-            attempts={attempt.stage: attempt for attempt in attempts if attempt.cell.name == cell.name},
-        )
-        measured.append(results)
+        results = _collect_points(cell, [attempt for attempt in attempts if attempt.cell.name == cell.name])
+        measured.append(replace(results, effects=_collect_effects(cell, analyses)))
     used = [analysis for analysis in analyses if set(cells) & set(analysis.group.cells)]
     origins = dict.fromkeys(analysis.describe_run() for analysis in used)
     return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
@@ -131,8 +126,7 @@ def build_side(name: str, analyses: Sequence[Analysis], cells: Sequence[Cell]) -
 
 def build_attempt_side(attempt: Reading) -> Side:
     """Collect the values of one attempt."""
-    results = _collect_points(attempt.cell, [attempt], by_name)
-    cell = replace(results, attempts={attempt.stage: attempt})
+    cell = _collect_points(attempt.cell, [attempt])
     return Side(name=attempt.cell.label, cells=[cell], inputs={})
 
 
@@ -147,16 +141,16 @@ def _list_attempts(analyses: Sequence[Analysis], cells: Sequence[Cell]) -> list[
     return attempts
 
 
-def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> CellResults:
+def _collect_points(cell: Cell, attempts: Sequence[Reading]) -> CellResults:
     points: dict[Key, list[Point]] = {}
     units: dict[Key, str] = {}
     rules: dict[Key, Rule] = {}
     descriptions: dict[Key, Description] = {}
     repetitions: dict[str, int] = {}
     for attempt in attempts:
-        if attempt.cell.name != cell.name or attempt.observation is None:
+        if attempt.observation is None:
             continue
-        for value in stages[attempt.stage].values(attempt.observation):
+        for value in by_name[attempt.stage].values(attempt.observation):
             if value.value is None or not value.rule.is_compared:
                 continue
             key = (attempt.stage, value.pod, value.quantity)
@@ -168,7 +162,13 @@ def _collect_points(cell: Cell, attempts: Sequence[Reading], stages: Mapping[str
             rules[key] = SAMPLED if is_sample else value.rule
             repetitions[attempt.stage] = max(repetitions.get(attempt.stage, 1), len(points[key]))
     return CellResults(
-        cell=cell, points=points, units=units, rules=rules, descriptions=descriptions, repetitions=repetitions
+        cell=cell,
+        attempts={attempt.stage: attempt for attempt in attempts},
+        points=points,
+        units=units,
+        rules=rules,
+        descriptions=descriptions,
+        repetitions=repetitions,
     )
 
 

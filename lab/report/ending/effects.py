@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -10,7 +9,7 @@ from rich.cells import cell_len
 
 from lab.claims.headlines import is_number, join_values
 from lab.claims.language import NOT_MEASURED
-from lab.core.formatting import group_pairs
+from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
@@ -78,11 +77,10 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
 
 def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Column:
     name = name_exactly(cells[0]) if len(cells) == 1 else name_cells(cells, list(values), ";\n")
-    column = [
-        "\n".join(
-            textwrap.fill(line, MIN_LABEL, break_long_words=False, break_on_hyphens=False) for line in name.splitlines()
-        )
-    ]
+    header = []
+    for line in name.splitlines():
+        header += wrap(line, MIN_LABEL)
+    column = ["\n".join(header)]
     for row in zip(*(values[cell] for cell in cells), strict=True):
         text = join_values(value.text for value in row).replace("% to ", " to ")
         before = row[0].before if len({value.before for value in row}) == 1 else ""

@@ -10,8 +10,8 @@ from lab.claims.language import Claim, evaluate_effect
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
-from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence, format_versions
-from lab.report.versions import describe_gates_in_sentence
+from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
+from lab.report.versions import describe_gates_in_sentence, format_versions
 from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.values.tables import Entry, Labels
@@ -43,7 +43,10 @@ def describe_result(reading: Reading, claims: Sequence[Claim], labels: Labels) -
 def _count_exceptions(exceptions: Sequence[Judgement], total: int) -> str:
     parts = []
     for verdict, names in group_pairs((judgement.verdict, judgement.claim) for judgement in exceptions).items():
-        parts.append(f"{len(names)} of {count(total, 'claim')} {verdict.value} ({_join_first(names)})")
+        shown = ", ".join(names[:MAX_ITEMS])
+        if len(names) > MAX_ITEMS:
+            shown += f", and {len(names) - MAX_ITEMS} more"
+        parts.append(f"{len(names)} of {count(total, 'claim')} {verdict.value} ({shown})")
     return ", ".join(parts)
 
 
@@ -91,10 +94,3 @@ def _describe_values(reading: Reading, labels: Labels) -> str:
 def _describe_entry(entry: Entry) -> str:
     name = ", ".join(part for part in (*entry.row, entry.column) if part)
     return strip_markup(f"{name} = {entry.text}")
-
-
-def _join_first(items: Sequence[str]) -> str:
-    shown = list(items[:MAX_ITEMS])
-    if len(items) > MAX_ITEMS:
-        shown.append(f"and {len(items) - MAX_ITEMS} more")
-    return ", ".join(shown)

@@ -123,7 +123,7 @@ def build_values_table(
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
-    values = list_values(comparison.attempts, analysis.stages)
+    values = list_values(comparison.attempts)
     table = []
     for (pod, quantity), rows in values.groupby(["pod", "quantity"], sort=False):
         columns: dict[str, list[LinkedValue]] = {cell: [] for cell in attempts}

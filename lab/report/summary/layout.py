@@ -17,6 +17,7 @@ from lab.report.article import reproduction
 from lab.report.article.findings import list_findings
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
+from lab.report.omissions import describe_omissions, suggest_missing
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
     Block,
@@ -32,7 +33,7 @@ from lab.report.summary.blocks import (
     TextTable,
 )
 from lab.report.summary.chart_files import list_charted_stages
-from lab.report.summary.runs import describe_runs
+from lab.report.summary.runs import describe_newest_run
 from lab.report.tables.evidence import quote_rankings
 from lab.report.tables.grids import Grid, fits_page, split
 from lab.report.tables.pivot import build_grids
@@ -76,7 +77,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     yield from _say([article_remarks.describe_cause(first)])
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
-    yield from _say([*describe_runs(first, grid), "Other results follow at the end" if elsewhere else ""], "soft")
+    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *suggest_missing(grid)]
+    yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
     for other in superseded:
         yield from _lay_out_other(other, 2)
     advice = notes
@@ -116,7 +118,9 @@ def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
 
 def _lay_out_answer(analysis: Analysis, *, is_in_title: bool) -> Iterator[Block]:
     answer = "" if is_in_title else f"**{_end_sentence(analysis.title())}** "
-    lead = " ".join(map(_end_sentence, analysis.list_lead_headlines()))
+    # The first headline of the first stage is the title.
+    headlines = next(iter(analysis.headlines.values()), [])
+    lead = " ".join(map(_end_sentence, headlines[1:]))
     if answer or lead:
         yield Paragraph(answer + lead, "lead")
 
@@ -186,7 +190,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         yield Heading(level, "Pods")
     yield from _say([COLUMNS if len(analysis.group.cells) > 1 else ""], "soft caption")
     yield from _lay_out_grids(first_pods)
-    headlines = analysis.collect_other_headlines()
+    answering_stage = next(iter(analysis.headlines), None)
     diagnostics: list[Block] = []
     attempts = []
     for name in analysis.measured_stages:
@@ -194,11 +198,12 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         comparison = analysis.group.tables[name]
         grids = build_grids(analysis, name)
         yield Heading(level, title, name if is_first else "")
-        yield from _say(headlines.get(name, []))
+        if name != answering_stage:
+            yield from _say(analysis.headlines.get(name, []))
         yield from _say(explain_stage(comparison))
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
-        for quotation in quote_rankings(comparison):
-            yield from (Paragraph(quotation.caption, "soft caption"), Code("text", quotation.line))
+        for caption, line in quote_rankings(comparison):
+            yield from (Paragraph(caption, "soft caption"), Code("text", line))
         if name in list_charted_stages(analysis):
             yield Chart(analysis, name, is_stored=is_first)
         yield from _list([protect(note) for note in remarks.list_notes(analysis, comparison)], "soft")

@@ -6,18 +6,12 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from lab.report.analysis import Analysis
-from lab.report.omissions import describe_omissions, suggest_missing
 from lab.results.choice import rank
 from lab.results.grid import ResultGrid
 from lab.results.reading import Reading
 
 
-def describe_runs(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
-    """Return the sentences that say which runs the first results of a report are from, and what is missing."""
-    return [*_describe_newest_run(analysis, grid), *describe_omissions(grid), *suggest_missing(grid)]
-
-
-def _describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
+def describe_newest_run(analysis: Analysis, grid: ResultGrid[Reading]) -> list[str]:
     """Return sentences about the user's newest run, unless the results of ``analysis`` are all from that run."""
     attempts = analysis.group.attempts
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from lab.core.formatting import group_pairs
 from lab.kubernetes.node_facts import parse_feature_gates
 from lab.observe.kubelet_log import RANKING
@@ -16,14 +14,6 @@ from lab.stages.eviction.observation import Evictions
 
 COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}
 GATES_CAPTION = "The feature gates that decide the class, from the `kubernetes_feature_enabled` metric"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Quotation:
-    """A line of raw output, and the sentences that introduce it."""
-
-    caption: str
-    line: str
 
 
 def build_gates_table(attempt: Reading) -> Table:
@@ -46,8 +36,8 @@ def build_gates_table(attempt: Reading) -> Table:
     return Table(("Feature gate", "Reported by"), entries, "explanation", caption=caption)
 
 
-def quote_rankings(comparison: StageTable) -> list[Quotation]:
-    """Quote the kubelet's log once for each order in which it first ranked the stage's pods."""
+def quote_rankings(comparison: StageTable) -> list[tuple[str, str]]:
+    """Return a caption and a line of the kubelet's log for each order in which it first ranked the stage's pods."""
     rankings = []
     for attempt in comparison.attempts:
         if isinstance(attempt.observation, Evictions):
@@ -64,7 +54,7 @@ def quote_rankings(comparison: StageTable) -> list[Quotation]:
         if len(rankings) > 1:
             share = f"{len(repetitions)} of {len(rankings)} repetitions"
             caption += f" The stage's pods had this order in {share} with a complete ranking, on all measured versions."
-        quotations.append(Quotation(caption=caption, line=line))
+        quotations.append((caption, line))
     return quotations
 
 

@@ -14,6 +14,7 @@ from lab.report import article_claims as article
 from lab.report.analysis import Analysis
 from lab.report.article import values as article_values
 from lab.report.published import Points
+from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.tables import evidence
 from lab.report.tables.grids import EVERY_VERSION, Column, Grid, fits_page
 from lab.report.versions import name_cells
@@ -48,7 +49,8 @@ def build_grids(analysis: Analysis, stage: str) -> dict[Section, list[Grid]]:
     for (section, _), by_cell in tables.items():
         grid = merge_tables(by_cell, analysis.group.cells)
         if len(by_cell) > 1 and any(table.has_times for table in by_cell.values()):
-            advice = analysis.suggest_measuring_alone(list(by_cell), stage)
+            reruns = plan_reruns(attempt for attempt in comparison.attempts if attempt.cell in by_cell)
+            advice = f"To measure one node at a time, {advise_reruns(reruns, parallel=1)}"
             sentences = filter(None, [grid.caption, SHARED_CORES, advice.removesuffix(".")])
             grid = replace(grid, caption=". ".join(sentences))
         if grid.columns:
