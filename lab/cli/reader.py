@@ -31,7 +31,6 @@ from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.cli.options.run import Flags
-    from lab.cli.run_again import FinishedRun
 
 UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
 MAX_INPUTS = 3
@@ -69,15 +68,15 @@ class Reader:
     """Judges and selects attempts, and prints each warning once.
 
     An experiment ``is_validated`` if a run has checked its files and printed their warnings.
-    ``flags`` and ``run`` are the user's, for the commands that it advises. A command that only
-    reads has just a ``folder``.
+    The commands that it advises depend on the user's ``flags``, and on the attempts that a ``run`` has stored or
+    reused. A command that only reads has just a ``folder``.
     """
 
     def __init__(
         self,
         experiment: Experiment,
         flags: Flags | None = None,
-        run: FinishedRun | None = None,
+        run: Sequence[Attempt] = (),
         *,
         folder: Path | None = None,
         is_validated: bool = False,
@@ -89,27 +88,25 @@ class Reader:
         self._is_validated = is_validated
         self._warned: set[str] = set()
         self._errors: list[str] = []
-        self._claims = history.read_valid_claims(experiment.folder / "CLAIM.md")
+        self.claims = history.read_valid_claims(experiment.folder / "CLAIM.md")
         if experiment.load_error:
             self._errors.append(experiment.load_error)
         else:
-            self._check_claims()
+            try:
+                self.claims = claim_check.drop_retired(self.claims, self.experiment)
+            except INPUT_ERRORS as error:
+                self._errors.append(describe_input_error(error))
         if not is_validated:
-            self._warn([*experiment.misnamed, *experiment.warnings, *self._claims.warnings])
+            self._warn([*experiment.misnamed, *experiment.warnings, *self.claims.warnings])
             self._warn(node_scripts.list_warnings(experiment.results.parent))
             for mistakes in experiment.mistakes.values():
                 self._warn(mistakes)
-            self._warn([*self._errors, *self._claims.errors])
-
-    @property
-    def claims(self) -> ClaimFile:
-        """The valid claims of the experiment."""
-        return self._claims
+            self._warn([*self._errors, *self.claims.errors])
 
     def check_offered(self, folder: Path, attempts: Sequence[Attempt]) -> None:
         """Raise UsageError unless the claims can decide which attempts of another results folder are valid."""
         cells = [attempt.cell for attempt in attempts]
-        if errors := _drop_undecidable(self._claims, cells).errors:
+        if errors := _drop_undecidable(self.claims, cells).errors:
             self._warn(errors)
             raise UsageError(f"--add {folder}: correct CLAIM.md first; it decides which of the attempts are valid")
         self._report_stray_files(attempts)
@@ -123,7 +120,7 @@ class Reader:
         cells = list(dict.fromkeys(attempt.cell for attempt in attempts))
         if cells and not self._is_validated:
             self._warn(self._list_step_errors(cells))
-        file = _drop_undecidable(self._claims, cells)
+        file = _drop_undecidable(self.claims, cells)
         self._warn(file.errors)
         # A part of the claims must not be recorded as all that existed.
         if migrate and not file.errors:
@@ -174,18 +171,15 @@ class Reader:
         """Return the lines that say how to end a refusal, or to measure what is missing."""
         if not grid.mixed and not any(standing.needs_run for standing in grid.standings):
             return []
+        from lab.cli.options.run import Flags
         from lab.cli.run_again import advise
 
-        lines = advise(grid, self._build_flags(store), self._run)
-        if lines and (self._claims.errors or self._claims.state != "clean"):
+        is_default = store.root.resolve() == self.experiment.results.resolve()
+        flags = replace(self._flags or Flags(folder=self._folder), results=None if is_default else store.root)
+        lines = advise(grid, flags, self._run)
+        if lines and (self.claims.errors or self.claims.state != "clean"):
             lines.insert(0, "A run needs a valid CLAIM.md that is committed, so commit yours first.")
         return lines
-
-    def _build_flags(self, store: Store) -> Flags:
-        from lab.cli.options.run import Flags
-
-        is_default = store.root.resolve() == self.experiment.results.resolve()
-        return replace(self._flags or Flags(folder=self._folder), results=None if is_default else store.root)
 
     def _list_warnings(self, analysis: Analysis, file: ClaimFile) -> list[str]:
         """Reports are committed, so these texts have no paths of this machine."""
@@ -197,12 +191,6 @@ class Reader:
             self._warn(table.experiment_error for table in unknown)
         stages = ", ".join(table.stage for table in unknown)
         return [*warnings, f"manifests/ has errors, so the lab cannot tell whether these results are current: {stages}"]
-
-    def _check_claims(self) -> None:
-        try:
-            self._claims = claim_check.drop_retired(self._claims, self.experiment)
-        except INPUT_ERRORS as error:
-            self._errors.append(describe_input_error(error))
 
     def _list_step_errors(self, cells: Sequence[Cell]) -> list[str]:
         if self._errors or not self.experiment.steps:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,29 +24,24 @@ _RENTS = "These results are from {nodes}, so the next command rents {nodes} agai
 _MOVE_THEM = "No run here replaces them all. Move the older attempts to another folder."
 
 
-@dataclass(frozen=True, slots=True)
-class FinishedRun:
-    """The attempts that a run has stored or reused."""
-
-    attempts: Sequence[Attempt]
-
-    def had_kind_of(self, rerun: Rerun) -> bool:
-        """Return whether its options give the kind of node that a command needs."""
-        return any(get_facts(attempt) == get_facts(rerun.example) for attempt in self.attempts)
-
-    def would_be_repeated_by(self, rerun: Rerun) -> bool:
-        """Return whether a command for another kind of node would only get the nodes of this run again."""
-        if not self.attempts or self.had_kind_of(rerun) or find_provider(rerun.provider).needs:
-            return False
-        is_same_distro = self.attempts[0].cell.distro == rerun.cells[0].distro
-        return is_same_distro and replace(rerun, example=self.attempts[0]).list_arguments() == rerun.list_arguments()
+def _has_kind_of(rerun: Rerun, run: Sequence[Attempt]) -> bool:
+    """Return whether the options of a run give the kind of node that a command needs."""
+    return any(get_facts(attempt) == get_facts(rerun.example) for attempt in run)
 
 
-def advise(grid: ResultGrid[Reading], flags: Flags, run: FinishedRun | None) -> list[str]:
+def _would_repeat(rerun: Rerun, run: Sequence[Attempt]) -> bool:
+    """Return whether a command for another kind of node would only get the nodes of this run again."""
+    if not run or _has_kind_of(rerun, run) or find_provider(rerun.provider).needs:
+        return False
+    is_same_distro = run[0].cell.distro == rerun.cells[0].distro
+    return is_same_distro and replace(rerun, example=run[0]).list_arguments() == rerun.list_arguments()
+
+
+def advise(grid: ResultGrid[Reading], flags: Flags, run: Sequence[Attempt]) -> list[str]:
     """Return the sentences and commands that end a refusal, or else measure what is missing."""
     if grid.stages is None:
         return ["Correct the experiment's files first."]
-    reruns = [rerun for rerun in plan_missing(grid) if not (run and run.would_be_repeated_by(rerun))]
+    reruns = [rerun for rerun in plan_missing(grid) if not _would_repeat(rerun, run)]
     lines = []
     if sum(len(rerun.stages) for rerun in reruns) < len(grid.mixed):
         lines.append(_MOVE_THEM)
@@ -66,11 +61,11 @@ def _state_purpose(grid: ResultGrid[Reading]) -> str:
     return "To give all versions the same inputs, run:"
 
 
-def format_rerun(rerun: Rerun, flags: Flags, run: FinishedRun | None, *, missing: bool = False) -> str:
+def format_rerun(rerun: Rerun, flags: Flags, run: Sequence[Attempt], *, missing: bool = False) -> str:
     """Return a command with what a report must not have: the user's paths and addresses."""
     kept = Flags(missing=missing, results=flags.results, artifacts=flags.artifacts, max_cost=flags.max_cost)
     options = None
-    if run and run.had_kind_of(rerun):
+    if _has_kind_of(rerun, run):
         kept = replace(kept, dask=flags.dask, parallel=flags.parallel)
         options = flags.nodes.given
     folder = [str(flags.folder)] if flags.folder else []

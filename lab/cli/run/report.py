@@ -109,8 +109,7 @@ class RunReport:
             self._show_run(alone, News(), ending, reused)
             self._show_lines(next_step or self._suggest_next_step())
             return
-        run = run_again.FinishedRun(readings)
-        reader = Reader(self.lab.experiment, self.flags, run, is_validated=True)
+        reader = Reader(self.lab.experiment, self.flags, readings, is_validated=True)
         try:
             analyses, grid = update_summary(reader, self.lab.store)
         except (ResultsError, OSError) as error:
@@ -124,7 +123,7 @@ class RunReport:
         if get_facts(readings[0]) in grid.find_better_kinds():
             next_step = []
         if not next_step and not self._is_silent() and (reruns := plan_return(grid, reused)):
-            next_step = [RETURN, *(run_again.format_rerun(rerun, self.flags, run) for rerun in reruns)]
+            next_step = [RETURN, *(run_again.format_rerun(rerun, self.flags, readings) for rerun in reruns)]
         if not next_step and not self._is_silent():
             next_step = describe_gaps(grid) + reader.advise(grid, self.lab.store)
         self._show_lines(next_step or self._suggest_next_step())
