@@ -34,7 +34,9 @@ def doctor(
     artifacts = Path(folder) if folder else None
     cls = nodes.choose()
     chosen = cls(get_cache_folder(), artifacts, nodes.options(cls), console.say)
-    checks = _run_checks(chosen, nodes)
+    checks = [Check("lab", __version__), *chosen.run_preflight()]
+    if chosen.is_local and nodes.provider is None:
+        checks.append(Check("cloud", "no token: nodes are local"))
     failed = [check for check in checks if check.fix]
     notes = [] if failed else _check_releases(chosen, artifacts)
     checks += notes
@@ -50,13 +52,6 @@ def doctor(
         for check in failed:
             console.show_line(f"  {check.name}: {check.fix}")
     return NodeError.exit_code if failed else EXIT_OK
-
-
-def _run_checks(provider: Provider, nodes: NodeFlags) -> list[Check]:
-    checks = [Check("lab", __version__), *provider.run_preflight()]
-    if provider.is_local and nodes.provider is None:
-        checks.append(Check("cloud", "no token: nodes are local"))
-    return checks
 
 
 def _check_releases(provider: Provider, artifacts: Path | None) -> list[Check]:

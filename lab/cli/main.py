@@ -9,6 +9,7 @@ import gc
 import inspect
 import io
 import os
+import re
 import sys
 import traceback
 from importlib import import_module
@@ -19,7 +20,6 @@ from typer.exceptions import TyperException
 
 from lab import __version__
 from lab.cli import legacy
-from lab.cli.help import format_description
 from lab.cli.mistakes.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
@@ -91,6 +91,15 @@ def build_app(subcommand: str = "") -> typer.Typer:
             )
             register(function)
     return app
+
+
+def format_description(docstring: str) -> str:
+    """Join the lines of each paragraph, so that only the terminal wraps them. Indented lines stay apart.
+
+    They lose one level of indentation, which Typer would remove in some descriptions and keep in others.
+    """
+    joined = re.sub(r"(?<=\S)\n(?=\S)", " ", inspect.cleandoc(docstring))
+    return joined.replace("\n  ", "\n")
 
 
 def _import_command(target: str) -> Any:

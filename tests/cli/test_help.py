@@ -7,8 +7,7 @@ from itertools import pairwise
 import pytest
 import typer
 
-from lab.cli.help import format_description
-from lab.cli.main import COMMANDS, build_app, main
+from lab.cli.main import COMMANDS, build_app, format_description, main
 from lab.core.model import EXIT_OK
 
 WIDTH = 80
