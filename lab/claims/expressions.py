@@ -342,10 +342,6 @@ def _wrap_arithmetic(function: Callable[..., Any]) -> Callable[..., Any]:
     return lambda *terms: function(*map(operands.to_term, terms))
 
 
-def _wrap_ordering(function: Callable[..., Any]) -> Callable[..., Any]:
-    return functools.partial(operands.compare, function)
-
-
 def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
     def call(*arguments: Any) -> Any:
         values = arguments[0] if len(arguments) == 1 else arguments
@@ -436,10 +432,10 @@ _OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
     ast.Mod: _wrap_arithmetic(operator.mod),
     ast.USub: _wrap_arithmetic(operator.neg),
     ast.UAdd: _wrap_arithmetic(operator.pos),
-    ast.Lt: _wrap_ordering(operator.lt),
-    ast.LtE: _wrap_ordering(operator.le),
-    ast.Gt: _wrap_ordering(operator.gt),
-    ast.GtE: _wrap_ordering(operator.ge),
+    ast.Lt: functools.partial(operands.compare, operator.lt),
+    ast.LtE: functools.partial(operands.compare, operator.le),
+    ast.Gt: functools.partial(operands.compare, operator.gt),
+    ast.GtE: functools.partial(operands.compare, operator.ge),
     ast.Not: lambda value: hidden.negate(operands.is_true(value)),
     ast.Eq: _equal,
     ast.NotEq: lambda left, right: hidden.negate(_equal(left, right)),
