@@ -58,7 +58,9 @@ def remove_noise(value: Any) -> Any:
     if isinstance(value, list):
         return [remove_noise(item) for item in value]
     if isinstance(value, str):
-        return _mask(value)
+        for pattern, mask in MASKS:
+            value = pattern.sub(mask, value)
+        return value
     if not isinstance(value, dict):
         return value
     kept = {key: remove_noise(item) for key, item in value.items() if key not in REMOVED_FIELDS}
@@ -95,9 +97,3 @@ def remove_node_noise(node: JSON) -> JSON:
             owner = owner.get(parent, {})
         owner.pop(key, None)
     return kept
-
-
-def _mask(text: str) -> str:
-    for pattern, mask in MASKS:
-        text = pattern.sub(mask, text)
-    return text
