@@ -57,12 +57,6 @@ class Task:
     status: str = ""
     due: float | None = None
 
-    def advance(self, status: str, seconds_left: float | None) -> Task:
-        """Return the task with a new status. Without a new estimate, it keeps the old one."""
-        if seconds_left is None:
-            return Task(status, self.due)
-        return Task(status, time.monotonic() + seconds_left)
-
 
 class _Channel(socket.socket):
     """A socket that a spawned process can receive."""
@@ -229,8 +223,11 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
                 console.print(Text(wrap_line(text, console.width)), soft_wrap=True)
             elif kind == "pause":
                 rows[name] = Task(text)
+            elif seconds_left is None:
+                # Without a new estimate, the task keeps the old one.
+                rows.setdefault(name, Task()).status = text
             else:
-                rows[name] = rows.get(name, Task()).advance(text, seconds_left)
+                rows[name] = Task(text, time.monotonic() + seconds_left)
 
 
 def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
