@@ -14,7 +14,6 @@ import posixpath
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import pairwise
 
 HIDDEN = "…"
@@ -37,16 +36,6 @@ _FIRST_MARK = 0xF0000
 _PLACE = re.compile(r"""[("'`]*(?P<path>[^"'`=]*[/.][^"'`=]*?)/?(?::\d+)*[)"'`:,;]*""")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PublicText:
-    """What an input has in places from which nothing reaches the data of a Secret."""
-
-    phrases: Collection[str] = ()
-    """They stay as they are."""
-    identifiers: Collection[str] = ()
-    """Their words count as language, so they stay unless they are values too."""
-
-
 def hide_credentials(text: str) -> str:
     """Return a text whose URLs have no user, no password and no token."""
     return _PARAMETER.sub(rf"\1{HIDDEN}", _CREDENTIALS.sub("", text))
@@ -62,30 +51,34 @@ def redact(
     texts: Iterable[str] | None = None,
     names: Collection[str] = (),
     *,
-    public: PublicText | None = None,
+    phrases: Collection[str] = (),
+    identifiers: Collection[str] = (),
     command: str = "",
 ) -> str:
     """Return an error of a readable length without the values of ``texts``, which is None if no Secret is involved.
 
     A word stays if it is a path that ends with one of the ``names``. ``command`` prints the whole error.
+
+    ``phrases`` and ``identifiers`` come from places from which nothing reaches the data of a Secret. The phrases stay
+    as they are. The words of the identifiers count as language, so they stay unless they are values too.
     """
     error = hide_credentials(error)
     if texts is None:
         return _shorten(error)
-    shown = _hide_values(error, texts, names, public or PublicText())
+    shown = _hide_values(error, _Values(texts, identifiers), names, phrases)
     if shown.split() == error.split():
         return _shorten(shown)
     advice = f"; `{command}` shows them" if command else ""
     return f"{_shorten(shown)} (values hidden{advice})"
 
 
-def _hide_values(error: str, texts: Iterable[str], names: Collection[str], public: PublicText) -> str:
-    quoted = [phrase for phrase in public.phrases if phrase in error]
+def _hide_values(error: str, values: _Values, names: Collection[str], phrases: Collection[str]) -> str:
+    quoted = [phrase for phrase in phrases if phrase in error]
     marks = dict(enumerate(sorted(quoted, key=len, reverse=True), _FIRST_MARK))
     for mark, phrase in marks.items():
         error = re.sub(rf"(?<!\w){re.escape(phrase)}(?!\w)", chr(mark), error)
     tokens = _STRUCTURE.sub(f" {HIDDEN} ", error).split()
-    for index in _Values(texts, public.identifiers).find(tokens):
+    for index in values.find(tokens):
         if not _is_place(tokens[index], names):
             tokens[index] = HIDDEN
     return re.sub(f"{HIDDEN}(?: {HIDDEN})+", HIDDEN, " ".join(tokens)).translate(marks)

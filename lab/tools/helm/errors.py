@@ -39,17 +39,14 @@ def explain_error(error: str, chart: Chart | None, values: Sequence[ValuesFile] 
         templates += part.templates.values()
     if chart and not any(map(redaction.mentions_secret, [*texts, *templates])):
         return redaction.redact(error)
-    literals = [ACTION.sub(_list_literals, text) for text in templates if redaction.mentions_secret(text)]
+    texts += [ACTION.sub(_list_literals, text) for text in templates if redaction.mentions_secret(text)]
     messages = [message for text in templates for message in _list_messages(text)]
     phrases = [message for message in messages if " " in message]
     for part in parts:
         phrases += [f"'{pattern}'" for pattern in _PATTERN.findall(part.read("values.schema.json") or "")]
-    public = redaction.PublicText(
-        phrases=phrases,
-        identifiers=[*messages, *_FIELDS.findall("".join(templates))],
-    )
+    identifiers = [*messages, *_FIELDS.findall("".join(templates))]
     command = _format_command(chart, values, version) if chart else "helm template"
-    return redaction.redact(error, [*texts, *literals], names, public=public, command=command)
+    return redaction.redact(error, texts, names, phrases=phrases, identifiers=identifiers, command=command)
 
 
 def _format_command(chart: Chart, values: Sequence[ValuesFile], version: str) -> str:

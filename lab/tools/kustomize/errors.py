@@ -69,14 +69,11 @@ def explain_error(error: str, root: str, references: References, *, has_download
     ]
     names = {name for path in paths for name in Path(path).parts}
     pointers = [identifier for identifier in identifiers if identifier.startswith("/") and identifier.count("/") > 1]
-    public = redaction.PublicText(phrases=[*_OBJECT_ID.findall(error), *pointers], identifiers=identifiers)
-    return redaction.redact(error, private, names, public=public, command=_format_command(root))
-
-
-def _format_command(root: str) -> str:
+    phrases = [*_OBJECT_ID.findall(error), *pointers]
     known = Kustomizations()
-    [folder] = known.list_roots(root) or [root]
-    return known.format_build(folder)
+    [outermost] = known.list_roots(root) or [root]
+    command = known.format_build(outermost)
+    return redaction.redact(error, private, names, phrases=phrases, identifiers=identifiers, command=command)
 
 
 def _is_path(entry: str) -> bool:
