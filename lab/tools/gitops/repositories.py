@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace, is_built_in
 from lab.tools.gitops import neutral_keys
+from lab.tools.kustomize.references import References
 from lab.tools.unjudged.gaps import Gap
 
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
@@ -165,8 +166,6 @@ def _list_components(settings: Object) -> tuple[str, ...]:
 
 def _list_deployed(folder: Path) -> set[str]:
     """Return the files that the kustomization in a directory includes."""
-    from lab.tools.kustomize.references import References
-
     return References(str(folder)).files if os.path.isdir(folder) else set()
 
 

@@ -5,12 +5,10 @@ from __future__ import annotations
 import functools
 import os
 import re
-from typing import TYPE_CHECKING
 
+from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
-
-if TYPE_CHECKING:
-    from lab.tools.helm.coverage import ChartTemplates
+from lab.tools.helm.coverage import ChartTemplates
 
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 
@@ -25,9 +23,6 @@ class Charts:
 
     def open(self, chart: str) -> ChartTemplates:
         """Return the templates of the chart in a directory or an archive."""
-        from lab.tools.helm.chart import Chart
-        from lab.tools.helm.coverage import ChartTemplates
-
         path = os.path.normpath(chart)
         if path not in self._templates:
             self._templates[path] = ChartTemplates(Chart.open(path))

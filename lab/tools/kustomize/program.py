@@ -16,7 +16,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import yaml
 
@@ -24,13 +24,12 @@ from lab.core.signals import scratch_directory
 from lab.core.texts import format_file_name
 from lab.tools.external import programs
 from lab.tools.external.programs import Access, Fault, ToolFailure, ToolResult
+from lab.tools.helm.dependencies import ChartDownloader
+from lab.tools.kustomize import mirror
 from lab.tools.kustomize.errors import explain_error
 from lab.tools.kustomize.kustomizations import NAMES, find_file_name
 from lab.tools.kustomize.references import References
 from lab.tools.unjudged.gaps import KUSTOMIZATION, Gap, Unjudged
-
-if TYPE_CHECKING:
-    from lab.tools.helm.dependencies import ChartDownloader
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 METADATA = re.compile(r"^metadata:\n(?:(?: .*)?\n)*", re.MULTILINE)
@@ -146,8 +145,6 @@ class _Job:
 
     def copy(self, scratch: Path, downloader: ChartDownloader) -> None:
         """Build a copy, which Kustomize may write to."""
-        from lab.tools.kustomize import mirror
-
         root = scratch / "mirror"
         self.mirror = str(root)
         self.path = str(mirror.locate(self.path, root))

@@ -28,6 +28,8 @@ from lab.rules.validation import find_structure_error
 from lab.tools import fragments
 from lab.tools.gitops.repositories import GitSource, Repositories
 from lab.tools.helm import charts
+from lab.tools.helm.actions import explains_error
+from lab.tools.helm.documents import may_contain_pod
 from lab.tools.pods.fields import find_unknown_fields
 from lab.tools.pods.recorder import Recorder, describe_problem
 from lab.tools.pods.scope import Placement, Scopes
@@ -90,7 +92,11 @@ class PodFinder:
             self.recorder.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
             self.recorder.add_kustomization(root)
-        self._skip_sources()
+        # The sources come last, because their GitRepository may have come after them.
+        for item, sources in self._sources:
+            if gap := self._repositories.find_gap(sources, item.file):
+                self.recorder.add_object(item, gap)
+        self.account.discard(lambda entry: entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file))
         self.recorder.update_releases(self._repositories.find_namespaces)
 
     def _account_for_file(self, opened: InputText | Unjudged | None) -> Iterator[InputText]:
@@ -120,13 +126,6 @@ class PodFinder:
     def has_template(self, chart: str, file: str) -> bool:
         """Return whether a file of a chart is in the input, which may be only a part of that chart."""
         return self.listing.has(os.path.join(chart, charts.CHART_FILE)) or self.listing.has(file)
-
-    def _skip_sources(self) -> None:
-        """Record the sources that the input does not show. Their GitRepository may have come after them."""
-        for item, sources in self._sources:
-            if gap := self._repositories.find_gap(sources, item.file):
-                self.recorder.add_object(item, gap)
-        self.account.discard(lambda entry: entry.gap is Gap.COMPONENT and self._repositories.is_component(entry.file))
 
     def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
         """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
@@ -165,13 +164,11 @@ class PodFinder:
 
     def skip_template_text(self, text: str, file: str) -> None:
         """Record a part of a file that is a template, unless it can neither contain nor change a pod."""
-        if self.is_chart_template(file) or _may_contain_pod(text) or _may_change_pod(text):
+        if self.is_chart_template(file) or may_contain_pod(text) or _may_change_pod(text):
             self.recorder.add_file(file, Gap.TEMPLATE)
 
     def is_unrendered(self, problem: Problem, source: InputText) -> bool:
         """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
-        from lab.tools.helm.actions import explains_error
-
         if problem.is_template and self.is_chart_template(source.file):
             return True
         if source.named or problem.source is None or not fragments.RELEVANT.search(source.text):
@@ -182,7 +179,7 @@ class PodFinder:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
         document = problem.source.text if problem.source else source.text
         is_relevant = fragments.RELEVANT.search(source.text) is not None
-        may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
+        may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or may_contain_pod(document))
         entry = describe_problem(problem)
         if not (source.named or may_have_pod):
             entry = replace(entry, gap=Gap.NO_OBJECT)
@@ -331,12 +328,6 @@ def _get_kind(item: Item) -> str | None:
 
 def _is_stored_pod(matches: Sequence[Workload]) -> bool:
     return len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec
-
-
-def _may_contain_pod(template: str) -> bool:
-    from lab.tools.helm.documents import may_contain_pod
-
-    return may_contain_pod(template)
 
 
 def _may_change_pod(text: str) -> bool:

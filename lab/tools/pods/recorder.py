@@ -12,13 +12,14 @@ from lab.manifest.read import Item, Problem, format_argument, quote_argument
 from lab.manifest.workloads import ContextObject, Title, get_mapping, get_namespace
 from lab.tools.gitops import releases
 from lab.tools.pods.scope import Scopes
+from lab.tools.reader.chart_files import find_innermost_chart
 from lab.tools.reader.listing import is_manifest
 from lab.tools.reader.walk import InputReader
 from lab.tools.unjudged.account import InputAccount
 from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, TEMPLATE, Gap, Unjudged
 
 if TYPE_CHECKING:
-    from lab.tools.pods.outputs import RenderedInput, RenderedUnit
+    from lab.tools.pods.outputs import RenderedInput
 
 
 class Recorder:
@@ -55,7 +56,7 @@ class Recorder:
             for_all = command if gap is Gap.CODE else ""
             self._account.add(Unjudged(gap, file, command=command, for_all=for_all))
             return
-        unit = self._find_unit(chart, is_chart=True)
+        unit = self._rendering.find_unit(chart, is_chart=True) if self._rendering else None
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
         if is_unrendered or self._is_chart_part(file, chart) or self._charts.open(chart).chart.is_library:
             self.add_chart(chart)
@@ -63,8 +64,6 @@ class Recorder:
             self._account.add(Unjudged(gap, file, command=command))
 
     def _is_chart_part(self, file: str, chart: str) -> bool:
-        from lab.tools.reader.chart_files import find_innermost_chart
-
         return self._charts.is_part(file, find_innermost_chart(file, chart))
 
     def _format_file_command(self, file: str, gap: Gap) -> str:
@@ -103,7 +102,7 @@ class Recorder:
         """Return why a chart or a kustomization has no output, unless it has one or is excluded."""
         if self._rendering is None:
             return Unjudged(Gap.NOT_RENDERED, root, noun)
-        unit = self._find_unit(root, is_chart=noun == CHART)
+        unit = self._rendering.find_unit(root, is_chart=noun == CHART)
         return unit.failure if unit else None
 
     def add_object(self, item: Item, gap: Gap) -> None:
@@ -158,9 +157,6 @@ class Recorder:
     def format_rendering(self, chart: str, *flags: str) -> str:
         """Return the pipeline that renders a chart and evaluates the output."""
         return self._pipe(_format_helm(chart, *flags))
-
-    def _find_unit(self, root: str, *, is_chart: bool) -> RenderedUnit | None:
-        return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _pipe(self, command: str) -> str:
         return f"{command} | {self._lab} -"

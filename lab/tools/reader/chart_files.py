@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import os
 import re
-from typing import TYPE_CHECKING
 
 from lab.core.texts import read_if_possible
 from lab.manifest.read import MANIFEST_SUFFIXES
 from lab.tools.fragments import has_sign_of_pods
+from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import CHART_FILE, DEFAULT_FILES, name_in_chart
 from lab.tools.helm.known_charts import Charts
 from lab.tools.reader.listing import ListedFile
 from lab.tools.reader.objects import has_object
-
-if TYPE_CHECKING:
-    from lab.tools.helm.chart import Chart
 
 _SUBCHART = re.compile(r"charts/[^/]+(?=/)")
 _PACKED_SUBCHART = re.compile(r"charts/[^/_.][^/]*\.tgz(?:\.prov)?")

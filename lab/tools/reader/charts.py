@@ -63,6 +63,7 @@ class FoundCharts:
     inputs: list[ChartInput] = field(default_factory=list)
     gaps: list[Unjudged] = field(default_factory=list)
     files: set[object] = field(default_factory=set)
+    """The identities of the files for which the rendering of a chart stands."""
     data: set[object] = field(default_factory=set)
     """The plain manifests that a template may read, and that are also read as they are written."""
 
@@ -72,10 +73,6 @@ class FoundCharts:
         self.files.add(identify_file(path))
         if part not in self.gaps:
             self.gaps.append(part)
-
-    def covers(self, path: str) -> bool:
-        """Return whether the rendering of a chart stands for a file."""
-        return identify_file(path) in self.files
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

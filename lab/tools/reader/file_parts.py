@@ -77,7 +77,7 @@ class _Files:
 
     def list_parts(self) -> Iterator[Part]:
         for key, listed in self._reader.listing.files.items():
-            if self._reader.charts.covers(listed.path):
+            if key in self._reader.charts.files:
                 continue
             if key in self._builds.data or key in self._reader.charts.data:
                 parts = self._read(listed) if _has_manifest(listed.path) or is_plain_workload(listed.path) else []
@@ -123,7 +123,7 @@ class _Files:
         if file.lower().endswith((".jsonnet", ".libsonnet", ".tf")):
             return [Unjudged(Gap.OTHER_FORMAT, file)]
         if file.lower().endswith(".json") and not (listed.named or "apiVersion" in text or "kind" in text):
-            return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)] if self._may_be_values(listed) else []
+            return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)] if may_be_values(listed.path, self._charts) else []
         unit = DeployedUnit(name=file, folder=os.path.dirname(file) or ".")
         selected = self._reader.selection.namespace
         namespaces = [inclusion.namespace for inclusion in self._reader.kustomizations.find_inclusions(listed.path)]
@@ -132,12 +132,12 @@ class _Files:
         errors = [part for part in parts if isinstance(part, Unjudged)]
         if errors and not self._must_parse(text, listed):
             objects = [part for part in parts if isinstance(part, ObjectPart)]
-            if self._may_be_values(listed):
+            if may_be_values(listed.path, self._charts):
                 return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE, "not YAML"), *objects]
             return [replace(errors[0], gap=Gap.NO_OBJECT, error="not YAML"), *objects]
         if parts:
             return parts
-        if self._may_be_values(listed):
+        if may_be_values(listed.path, self._charts):
             return [Unjudged(Gap.VALUES_UNUSED, file, VALUES_FILE)]
         # A failed download or a pointer of Git LFS is valid YAML.
         is_stray_text = _CONTENT.search(text) and not _KEY.search(text)
@@ -147,9 +147,6 @@ class _Files:
         """Return whether a syntax error fails the check. One in a workflow, for example, is only named."""
         is_values = "{{" not in text and any(resembles_values(listed.path, chart) for chart in self._charts)
         return listed.named or os.path.basename(listed.path) in NAMES or is_meant_as_manifest(text) or is_values
-
-    def _may_be_values(self, listed: ListedFile) -> bool:
-        return may_be_values(listed.path, self._charts)
 
     def _choose_role(self, listed: ListedFile) -> Role:
         key = identify_file(listed.path)

@@ -16,6 +16,7 @@ from lab.manifest.workloads import ObjectKeys
 from lab.tools.fragments import has_sign_of_pods
 from lab.tools.helm.known_charts import Charts
 from lab.tools.kustomize.kustomizations import NAMES, Kustomizations
+from lab.tools.reader.chart_files import is_replaced_by_chart
 from lab.tools.reader.listing import ANY_SUFFIX, ARCHIVES, ListedFile, Listing, is_text_file
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
@@ -112,8 +113,6 @@ class InputReader:
 
     def _is_chart_template(self, file: str) -> bool:
         """Return whether a kustomization is input for helm, and does not merely lie in a chart or a subchart."""
-        from lab.tools.reader.chart_files import is_replaced_by_chart
-
         folder = self.known_charts.find(os.path.dirname(file))
         if folder is None or not self.known_charts.is_template(file):
             return False
