@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 from collections import Counter
-from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple
 from urllib.parse import quote
 
 from lab.core.markdown import escape_literal, escape_outside_code
-from lab.core.model import JSON
+from lab.core.model import JSON, sha256_text
 from lab.core.texts import format_file_name, printable
 from lab.tools.scan.answer import Culprit, Report, format_subject, list_causes
 from lab.tools.scan.diagnosis import ScanDiagnosis
@@ -136,38 +133,30 @@ def render_codequality(report: Report) -> list[JSON]:
     ]
 
 
-class _Result(NamedTuple):
-    """A finding at the line to fix, and the kustomizations that the line reaches."""
+def _list_results(report: Report) -> list[tuple[ScanDiagnosis, list[str], str]]:
+    """Return each finding at the line to fix, the kustomizations that the line reaches, and its fingerprint.
 
-    diagnosis: ScanDiagnosis
-    overlays: list[str]
-    fingerprint: str
-
-
-def _list_results(report: Report) -> list[_Result]:
+    A fingerprint is unique, and does not depend on line numbers.
+    """
     findings = [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
     located: list[tuple[ScanDiagnosis, list[str]]] = [(entry, []) for entry in findings if not entry.sources]
     for cause in list_causes(findings):
         if cause.source:
             diagnosis = replace(cause.diagnoses[0], **cause.source._asdict())
             located.append((diagnosis, cause.overlays))
-    fingerprints = _make_fingerprints([diagnosis for diagnosis, _ in located])
-    return [_Result(*entry, fingerprint) for entry, fingerprint in zip(located, fingerprints, strict=True)]
-
-
-def _make_rule_id(diagnosis: ScanDiagnosis) -> str:
-    return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
-
-
-def _make_fingerprints(diagnoses: Sequence[ScanDiagnosis]) -> Iterator[str]:
-    """Yield for each diagnosis a unique fingerprint that does not depend on line numbers."""
+    results = []
     counts: Counter[str] = Counter()
-    for diagnosis in diagnoses:
+    for diagnosis, overlays in located:
         key = "|".join([_relativize(diagnosis.file), format_subject(diagnosis), diagnosis.path, diagnosis.reason])
         counts[key] += 1
         # Objects without a unique name are distinguished by their order.
         text = key if counts[key] == 1 else f"{key}|{counts[key]}"
-        yield hashlib.sha256(text.encode()).hexdigest()
+        results.append((diagnosis, overlays, sha256_text(text)))
+    return results
+
+
+def _make_rule_id(diagnosis: ScanDiagnosis) -> str:
+    return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
 
 
 def _relativize(file: str) -> str:

@@ -32,7 +32,7 @@ from lab.tools.scan.cure import POLICY
 from lab.tools.scan.diagnosis import ScanDiagnosis, format_title
 from lab.tools.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.tools.scan.pods import PodDiagnoses
-from lab.tools.scan.rendered import RenderedFindings
+from lab.tools.scan.templates import diagnose_template
 from lab.tools.scan.terraform import find_runner_version, split_heredocs
 from lab.tools.scan.unapplied import mark_possible_if_unapplied
 from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
@@ -40,6 +40,7 @@ from lab.tools.unjudged.gaps import CHART, Gap, Unjudged
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
     from lab.tools.helm.values_files import ValuesFile
+    from lab.tools.scan.named_charts import NamedChart
 
 AFFECTED_MINORS = (34, 35, 36)
 
@@ -56,7 +57,7 @@ class Scan:
         self.report = Report(minor=minor, namespace=namespace, account=self._finder.account)
         self._templates = templates
         self._pods = PodDiagnoses(self._finder, self.report)
-        self._rendered = RenderedFindings(self._finder, self.report)
+        self._named: dict[str, NamedChart] = {}
         for source in self._finder.open():
             self.add_text(source.text, source.file, source.named)
         self._plain: list[ScanDiagnosis] = []
@@ -152,7 +153,7 @@ class Scan:
         if named.refusal:
             self.report.account.add(Unjudged(Gap.PARTLY_READ, chart, error=named.refusal))
         file = f"{HELM}{chart}"
-        self._rendered.named[file] = named
+        self._named[file] = named
         self._finder.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
@@ -186,7 +187,11 @@ class Scan:
     def finish(self, *, is_final: bool = True) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         self.report.diagnoses = self._pods.finish()
-        self._rendered.complete(self._plain)
+        if self._finder.rendering or self._named:
+            # A scan that renders nothing imports none of the code for that.
+            from lab.tools.scan.rendered import RenderedFindings
+
+            RenderedFindings(self._finder, self.report, self._named).complete(self._plain)
         if is_final:
             self.report.diagnoses = [
                 mark_possible_if_unapplied(entry, self._finder, self.report.minor) for entry in self.report.diagnoses
@@ -204,12 +209,10 @@ class Scan:
         """Return whether input that the finder did not evaluate matters to a scan."""
         if entry.gap is Gap.ADMISSION or self._pods.gitlab.has_evaluated(entry):
             return False
-        if entry.gap is Gap.DISABLED:
-            return (entry.file, entry.title) not in self._rendered.reached
         if entry.gap is Gap.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
         if entry.noun == CHART:
-            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._rendered.named]
+            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._named]
             return os.path.realpath(entry.file) not in rendered
         return True
 
@@ -282,8 +285,6 @@ class Scan:
                 self._add_template(entry.source, item.file, namespace=namespace, inside=format_title(item.value))
 
     def _add_template(self, text: SourceText, file: str, advice: str = "", **place: Any) -> None:
-        from lab.tools.scan.templates import diagnose_template
-
         for hit in diagnose_template(text, file):
             self._pods.add(replace(hit, note=f"{hit.note}{advice}", **place))
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from itertools import zip_longest
 from typing import Any
 
@@ -21,7 +20,7 @@ from lab.tools.scan.answer import Report
 from lab.tools.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster, diagnose, format_title
 from lab.tools.scan.facts import is_running
-from lab.tools.scan.gitlab.context import Place, RunnerContext
+from lab.tools.scan.gitlab.context import RunnerContext
 from lab.tools.unjudged.gaps import Gap, Unjudged
 
 _CERTAINTY = {False: 0, None: 1, True: 2}
@@ -91,13 +90,15 @@ class PodDiagnoses:
 
     def _diagnose_runners(self) -> list[ScanDiagnosis]:
         """Diagnose the runners with the LimitRanges that reach their jobs, and then with those that might."""
-        diagnoses = list(self.gitlab.diagnose(self._find_limit_ranges, self._report.namespace))
         places = [(runner.file, runner.job_namespace) for runner in self.gitlab.runners]
+        ranges = {place: self._find_limit_ranges(*place) for place in places}
+        diagnoses = list(self.gitlab.diagnose(ranges, self._report.namespace))
         trials = {place: self._list_runner_trials(*place) for place in places}
         decided: dict[int, ScanDiagnosis] = {}
         for row in zip_longest(*trials.values()):
             current = dict(zip(trials, row, strict=True))
-            results = self.gitlab.diagnose(partial(self._extend_limit_ranges, current), self._report.namespace)
+            extended = {place: [*ranges[place], *trial.limit_ranges] for place, trial in current.items() if trial}
+            results = self.gitlab.diagnose(ranges | extended, self._report.namespace)
             for index, result in enumerate(results):
                 trial = current[places[index]]
                 if trial and _CERTAINTY[result.affected] > _CERTAINTY[diagnoses[index].affected]:
@@ -107,15 +108,6 @@ class PodDiagnoses:
     def _list_runner_trials(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
         placements = self._finder.place(file, namespace)
         return self._trials.select(file, placements[0].namespace) if placements else []
-
-    def _extend_limit_ranges(
-        self, trials: Mapping[Place, LimitRangeTrial | None], file: str, namespace: str | None
-    ) -> list[Object]:
-        trial = trials[file, namespace]
-        limit_ranges = self._find_limit_ranges(file, namespace)
-        if trial:
-            limit_ranges += trial.limit_ranges
-        return limit_ranges
 
     def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
         limit_ranges: list[Object] = []

@@ -3,55 +3,49 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from lab.manifest.read import format_argument
+from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import name_in_chart
 from lab.tools.pods.finder import PodFinder
+from lab.tools.reader.chart_files import list_unpacked_charts
+from lab.tools.reader.values import list_values_files
+from lab.tools.scan import carryover, markers
 from lab.tools.scan.answer import Report
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
+from lab.tools.scan.named_charts import NamedChart
+from lab.tools.scan.other_values import OtherValues, try_all
+from lab.tools.scan.templates import diagnose_chart, locate_in_chart
 from lab.tools.unjudged.gaps import Gap, Unjudged
-
-if TYPE_CHECKING:
-    from lab.tools.helm.chart import Chart
-    from lab.tools.scan.named_charts import NamedChart
-    from lab.tools.scan.other_values import OtherValues
 
 
 class RenderedFindings:
-    """Changes the diagnoses of a report. A scan that renders nothing imports none of the code for that."""
+    """Changes the diagnoses of a report. ``named`` has the charts of ``--helm``, by the name of their output."""
 
-    def __init__(self, finder: PodFinder, report: Report) -> None:
+    def __init__(self, finder: PodFinder, report: Report, named: Mapping[str, NamedChart]) -> None:
         self._finder = finder
         self._report = report
-        self.named: dict[str, NamedChart] = {}
-        """The charts of ``--helm``, by the name under which their output is read."""
-        self.reached: set[tuple[str, str]] = set()
-        """The file and the member of each template that other values have rendered."""
+        self._named = named
 
     def complete(self, plain: Sequence[ScanDiagnosis]) -> None:
         """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
-        from lab.tools.reader.chart_files import list_unpacked_charts
-
         self._locate_named_findings()
         self._keep_plain_findings(plain)
         charts = dict(self._finder.rendering.charts) if self._finder.rendering else {}
-        charts |= {named.name: named.output for named in self.named.values() if not named.has_values}
+        charts |= {named.name: named.output for named in self._named.values() if not named.has_values}
         self._report.default_charts = len(charts)
-        if charts:
-            self._try_other_values()
+        reached = self._try_other_values()
         for name, output in charts.items():
             for folder, chart in list_unpacked_charts(name, output.templates.chart).items():
                 self._add_unused_values(folder, chart)
+        self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
 
     def _add_unused_values(self, name: str, chart: Chart) -> None:
         """Record the values files of a chart that are in it or in the input, unless they have an entry."""
-        from lab.tools.reader.values import list_values_files
-
         report = self._report
         listed = {entry.file for entry in report.account.unevaluated}
         flags = [f"--namespace={report.namespace}"] if report.namespace else []
@@ -63,12 +57,10 @@ class RenderedFindings:
                 report.account.add(Unjudged(Gap.VALUES_UNUSED, file, "values file", command=command))
 
     def _locate_named_findings(self) -> None:
-        if not self.named:
+        if not self._named:
             return
-        from lab.tools.scan.templates import locate_in_chart
-
         for index, diagnosis in enumerate(self._report.diagnoses):
-            if named := self.named.get(diagnosis.file):
+            if named := self._named.get(diagnosis.file):
                 self._report.diagnoses[index] = locate_in_chart(diagnosis, named.output.templates)
         rendered = {line for diagnosis in self._report.diagnoses if diagnosis.affected for line in diagnosis.sources}
         self._report.diagnoses = [
@@ -80,9 +72,6 @@ class RenderedFindings:
         rendering = self._finder.rendering
         if rendering is None:
             return
-        from lab.tools.scan import carryover, markers
-        from lab.tools.scan.templates import locate_in_chart
-
         diagnoses = []
         for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
             unit = rendering.find_origin(diagnosis.file)
@@ -91,10 +80,11 @@ class RenderedFindings:
             diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
         self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
 
-    def _try_other_values(self) -> None:
-        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
-        from lab.tools.scan.other_values import try_all
+    def _try_other_values(self) -> set[tuple[str, str]]:
+        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines.
 
+        Return the file and the member of each template that other values have rendered.
+        """
         with ExitStack() as stack:
             trials = dict(self._prepare_trials(stack))
             try_all(list(trials))
@@ -102,13 +92,11 @@ class RenderedFindings:
                 self._add_trial_findings(chart, files)
         templates = {entry.location for chart in trials for entry in chart.templates.by_source.values()}
         unreached = {location for chart in trials for location in chart.list_unreached()}
-        self.reached = {(location.name, location.member) for location in templates - unreached}
+        return {(location.name, location.member) for location in templates - unreached}
 
     def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
         """Yield the trials of each chart without values of the user, and the files that its output is read as."""
-        from lab.tools.scan.other_values import OtherValues
-
-        for file, named in self.named.items():
+        for file, named in self._named.items():
             if not named.has_values:
                 yield named.prepare_trials(stack), [file]
         units = self._finder.rendering.units if self._finder.rendering else []
@@ -117,8 +105,6 @@ class RenderedFindings:
                 yield OtherValues(unit.chart, partial(self._finder.has_template, unit.root)), unit.outputs
 
     def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
-        from lab.tools.scan.templates import diagnose_chart
-
         known = [entry for entry in self._report.diagnoses if entry.file in files and entry.template]
         entries = chart.conclude(known, self._finder.exclusions)
         replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}

@@ -49,7 +49,7 @@ class Block(NamedTuple):
     @property
     def is_literal(self) -> bool:
         """Whether it is empty with any values."""
-        return not _list_printing([self.value])
+        return not _list_printing(self.value)
 
 
 class _Definition(NamedTuple):
@@ -133,7 +133,7 @@ def find_blocks(text: str) -> Iterator[Block]:
         if match is None:
             continue
         spaces, actions, value = match.groups()
-        if _list_printing([actions]) or not _is_in_pod_spec(lines, number, len(spaces)):
+        if _list_printing(actions) or not _is_in_pod_spec(lines, number, len(spaces)):
             continue
         controls: list[str] = []
         for earlier in (*lines[:number], actions):
@@ -186,9 +186,7 @@ def _may_be_empty(block: Block) -> bool:
     named = {value for condition in conditions for value in _find_values(condition)}
     if any(get_keyword(condition) == "with" for condition in conditions):
         named.add(".")
-    printing = [
-        action for action in _list_printing([block.value]) if ".Values." in action or not _INCLUDE.search(action)
-    ]
+    printing = [action for action in _list_printing(block.value) if ".Values." in action or not _INCLUDE.search(action)]
     return not all(_is_named(action, named) for action in printing)
 
 
@@ -225,7 +223,7 @@ def _diagnose_block(block: Block, place: SourceLine) -> ScanDiagnosis:
 
 def _suggest_guard(text: str) -> str:
     """Suggest `if` rather than `with`: it does not rebind the dot, so the body can stay unchanged."""
-    rendered = {value for action in _list_printing([text]) for value in _find_values(action)}
+    rendered = {value for action in _list_printing(text) for value in _find_values(action)}
     rebinds_dot = _has_keyword([text], ("with", "range"))
     is_known = len(rendered) == 1 and not rebinds_dot and "$" not in text
     condition = f"if {rendered.pop()}" if is_known else "if …"
@@ -306,7 +304,7 @@ def _read_block(lines: list[str], indent: int) -> list[str]:
 
 
 def _is_only_control(line: str) -> bool:
-    return _measure_indent(line) is None and not _list_printing([line])
+    return _measure_indent(line) is None and not _list_printing(line)
 
 
 def _ends_block(line: str, indent: int) -> bool:
@@ -314,7 +312,7 @@ def _ends_block(line: str, indent: int) -> bool:
     if depth is not None:
         # What Jinja, Terraform or ERB prints may belong to the block, whatever the indentation of the statement.
         return depth <= indent and not line.lstrip().startswith(("{%", "{#", "%{", "${", "<%"))
-    if line.lstrip().startswith("#") or not _list_printing([line]):
+    if line.lstrip().startswith("#") or not _list_printing(line):
         return False
     # The indentation of an action says little about its output.
     is_indented = len(line) - len(line.lstrip()) > indent
@@ -328,5 +326,5 @@ def _has_keyword(lines: list[str], keywords: Sequence[str]) -> bool:
     return any(get_keyword(action) in keywords for action in ACTION.findall("\n".join(lines)))
 
 
-def _list_printing(lines: list[str]) -> list[str]:
-    return [action for action in ACTION.findall("\n".join(lines)) if not is_silent(action)]
+def _list_printing(text: str) -> list[str]:
+    return [action for action in ACTION.findall(text) if not is_silent(action)]

@@ -144,14 +144,8 @@ def _identify_runner(cause: Culprit) -> str:
 
 def _render_list(causes: Sequence[Culprit], width: int, *, details: bool) -> Iterator[Line]:
     shown = causes if details else causes[:MAX_ROWS]
-    yield from _render_rows(shown, width)
-    if len(shown) < len(causes):
-        yield f"  … and {len(causes) - len(shown)} more: --details", "plain"
-
-
-def _render_rows(causes: Sequence[Culprit], width: int) -> Iterator[Line]:
-    starts = align([(cause.place, cause.title) for cause in causes])
-    for cause, start in zip(causes, starts, strict=True):
+    starts = align([(cause.place, cause.title) for cause in shown])
+    for cause, start in zip(shown, starts, strict=True):
         style = "affected" if cause.diagnoses[0].affected else "possible"
         if cell_len(f"{start}  should be Guaranteed") <= width:
             yield f"{start}  {cause.should_be}".rstrip(), style
@@ -165,6 +159,8 @@ def _render_rows(causes: Sequence[Culprit], width: int) -> Iterator[Line]:
             yield from _wrap(note, width, _INDENT)
         for name in cause.list_texts("defaults"):
             yield from _wrap(f"with defaults from {name}", width, _INDENT)
+    if len(shown) < len(causes):
+        yield f"  … and {len(causes) - len(shown)} more: --details", "plain"
 
 
 def _list_row_notes(cause: Culprit) -> list[str]:

@@ -10,7 +10,6 @@ from typing import Any
 from lab.manifest.read import Problem, SourceText, describe_error
 from lab.manifest.workloads import get_mapping
 from lab.tools.scan.diagnosis import format_title
-from lab.tools.scan.gitlab.releases import Release, find_release
 from lab.tools.scan.gitlab.toml_templates import read_toml
 from lab.tools.scan.runner_version import infer_versions
 
@@ -25,6 +24,16 @@ _MISSPELT = re.compile(r"\W*k", re.IGNORECASE)
 _OTHER_EXECUTOR = re.compile(r"docker.*|shell|ssh|parallels|virtualbox|instance|custom")
 _NAMESPACE = re.compile(r"[a-z0-9-]+")
 _VARIABLE = re.compile(r"(?:--)?kubernetes[_-](?:[a-z]+[_-])?(?:cpu|memory)[_-](?:request|limit)[\w-]*", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """A Flux HelmRelease of the runner's own chart. Only its job pods can be affected, so it need not be rendered.
+
+    ``may_set_image`` means that values from elsewhere may pin the version.
+    """
+
+    may_set_image: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +109,7 @@ def read_runners(
     runners = [table for table in tables if isinstance(table, dict)]
     versions = infer_versions(objects)
     variables = find_variables(objects)
-    release = find_release(objects)
+    release = _find_release(objects)
     header_lines = [text.text.count("\n", 0, match.end()) for match in _HEADER.finditer(text.text)]
     for index, runner in enumerate(runners):
         line = header_lines[index] if index < len(header_lines) else 0
@@ -121,6 +130,19 @@ def read_runners(
             )
         elif _MISSPELT.match(executor) or (has_table and not _OTHER_EXECUTOR.fullmatch(executor)):
             yield describe_error(text, file, line, f'unknown executor "{executor}": did you mean "kubernetes"?')
+
+
+def _find_release(objects: Sequence[Any]) -> Release | None:
+    """Return the release that directly embeds a configuration, unless it can add or patch other pods."""
+    if len(objects) != 1 or objects[0].get("kind") != "HelmRelease":
+        return None
+    spec = get_mapping(objects[0], "spec")
+    chart = get_mapping(get_mapping(spec, "chart"), "spec")
+    values = get_mapping(spec, "values")
+    if chart.get("chart") != "gitlab-runner" or spec.get("postRenderers") or values.get("extraObjects"):
+        return None
+    has_tag = bool(get_mapping(values, "image").get("tag"))
+    return Release(may_set_image=bool(spec.get("valuesFrom")) and not has_tag)
 
 
 def _lower_keys(value: Any) -> Any:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -57,10 +57,8 @@ class RunnerContext:
         releases = {(runner.file, runner.namespace, runner.inside) for runner in self.runners if runner.release}
         return (entry.file, entry.namespace, entry.title) in releases
 
-    def diagnose(
-        self, find_ranges: Callable[[str, str | None], Sequence[Object]], selected: str | None
-    ) -> Iterator[ScanDiagnosis]:
-        """Diagnose the runners. ``selected`` is the namespace to which the scan is restricted."""
+    def diagnose(self, ranges: Mapping[Place, Sequence[Object]], selected: str | None) -> Iterator[ScanDiagnosis]:
+        """Diagnose the runners with the LimitRanges of their jobs. The scan is restricted to namespace ``selected``."""
         sharing = Counter(runner.job_namespace for runner in self.runners)
         for runner in self.runners:
             namespace = runner.job_namespace
@@ -68,7 +66,7 @@ class RunnerContext:
             is_live = runner.file == "cluster"
             yield diagnose_runner(
                 self._complete(runner, jobs),
-                tuple(find_ranges(runner.file, namespace)),
+                tuple(ranges[runner.file, namespace]),
                 all_ranges=is_live and not _may_move_jobs(runner) and selected in (None, namespace),
                 clean_jobs=bool(jobs) and not any(job.has_block for job in jobs),
             )
