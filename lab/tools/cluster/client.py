@@ -106,10 +106,21 @@ class ClusterReader:
 
     def get_node(self, name: str) -> NodeInfo:
         """Return a node's size and version, or raise KubectlError."""
-        node = _parse_node(name, self._get(f"api/v1/nodes/{name}"))
-        if node is None:
-            raise KubectlError(f"node {name} does not report its capacity and version")
-        return node
+        node = self._get(f"api/v1/nodes/{name}")
+        status = get_mapping(node, "status")
+        capacity = get_mapping(status, "capacity")
+        info = get_mapping(status, "nodeInfo")
+        with suppress(KeyError, ParseError, UsageError):
+            if memory := parse_memory_bytes(capacity["memory"]):
+                return NodeInfo(
+                    name=name,
+                    memory_bytes=memory,
+                    cpus=float(parse_quantity(capacity["cpu"])),
+                    version=info["kubeletVersion"],
+                    minor=parse_minor(info["kubeletVersion"]),
+                    runtime=info.get("containerRuntimeVersion", ""),
+                )
+        raise KubectlError(f"node {name} does not report its capacity and version")
 
     def list_system_ooms(self, node: str) -> list[str]:
         """Return the times of a node's SystemOOM events, or raise KubectlError. Events expire, by default in 1 hour."""
@@ -269,27 +280,6 @@ def read_error(result: subprocess.CompletedProcess[bytes]) -> str:
     output = result.stderr.decode(errors="replace").strip()
     _, _, last_line = output.rpartition("\n")
     return last_line
-
-
-def _parse_node(name: str, node: Mapping[str, Any]) -> NodeInfo | None:
-    """Return None if a node lacks its capacity or version."""
-    status = get_mapping(node, "status")
-    capacity = get_mapping(status, "capacity")
-    info = get_mapping(status, "nodeInfo")
-    try:
-        memory = parse_memory_bytes(capacity["memory"])
-        if not memory:
-            return None
-        return NodeInfo(
-            name=name,
-            memory_bytes=memory,
-            cpus=float(parse_quantity(capacity["cpu"])),
-            version=info["kubeletVersion"],
-            minor=parse_minor(info["kubeletVersion"]),
-            runtime=info.get("containerRuntimeVersion", ""),
-        )
-    except (KeyError, ParseError, UsageError):
-        return None
 
 
 def _is_finished(pod: Mapping[str, Any]) -> bool:

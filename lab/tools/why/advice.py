@@ -157,7 +157,11 @@ def _suggest_container_changes(
         else:
             path = ("initContainers", position - len(pod.containers), "resources")
         if qos == BEST_EFFORT:
-            return [_suggest_burstable(path, title, declared, examples)]
+            limits = {resource: examples[resource] for resource in COMPUTE if resource in declared.limits}
+            burstable = ResourceChange(
+                path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
+            )
+            return [burstable]
         if not _is_guaranteed(container):
             changes.append(_suggest_guaranteed(path, title, declared, container, {}, examples))
     return changes
@@ -169,15 +173,6 @@ def _is_guaranteed(container: Requirements) -> bool:
         if limit <= 0 or limit != container.requests.get(name):
             return False
     return True
-
-
-def _suggest_burstable(
-    path: tuple[str | int, ...], title: str, declared: Requirements, examples: Mapping[str, Fraction]
-) -> ResourceChange:
-    limits = {name: examples[name] for name in COMPUTE if name in declared.limits}
-    return ResourceChange(
-        path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
-    )
 
 
 def _suggest_guaranteed(

@@ -25,7 +25,7 @@ from lab.rules.defaults import (
     read_pod,
     select_defaulting,
 )
-from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
+from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.pods import are_all_containers_limited, compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.validation import find_validation_errors
@@ -42,7 +42,7 @@ from lab.tools.pods.quantities import (
 )
 from lab.tools.pods.scope import cite
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
-from lab.tools.why.formulas import explain_container_values, explain_pod_values
+from lab.tools.why.formulas import explain_values
 from lab.tools.why.mistakes import (
     find_blank_quantities,
     find_conflicting_defaults,
@@ -200,13 +200,9 @@ def _hide_quantities(answer: VersionAnswer, workload: Workload) -> VersionAnswer
     minor = answer.minors[0]
     certain = explain(replace(workload, spec=known), minor, select_behaviour(minor, {}), None)
     refused = tuple(error for error in answer.refused if error in certain.refused)
-    return drop_advice(replace(answer, tree=_clear_values(answer.tree), reason=reason, refused=refused))
-
-
-def _clear_values(tree: PodTree) -> PodTree:
-    """Return the tree with None as the value of every file."""
-    branches = [replace(branch, files=dict.fromkeys(branch.files)) for branch in tree.branches]
-    return replace(tree, files=dict.fromkeys(tree.files), branches=tuple(branches))
+    branches = [replace(branch, files=dict.fromkeys(branch.files)) for branch in answer.tree.branches]
+    blank_tree = replace(answer.tree, files=dict.fromkeys(answer.tree.files), branches=tuple(branches))
+    return drop_advice(replace(answer, tree=blank_tree, reason=reason, refused=refused))
 
 
 def explain_versions(
@@ -281,15 +277,8 @@ def explain(
 
 def _build_answer(spec: Object, pod: PodResources, reason: Reason, minor: int, node: NodeRules) -> VersionAnswer:
     values = compute_expected(spec, pod, reason.qos, node)
-    derive = cache(partial(_derive_formulas, spec, pod, reason.qos, node))
+    derive = cache(partial(explain_values, spec, pod, reason.qos, node))
     return VersionAnswer(minors=(minor,), reason=reason, tree=values, derive=derive)
-
-
-def _derive_formulas(spec: Object, pod: PodResources, qos: str, node: NodeRules) -> dict[Key, str]:
-    formulas = {("", file): text for file, text in explain_pod_values(spec, pod, qos, node).items()}
-    for container, texts in explain_container_values(spec, pod, qos, node).items():
-        formulas |= {(container, file): text for file, text in texts.items()}
-    return formulas
 
 
 def explain_stored(spec: Mapping[str, Any], qos: str) -> str:

@@ -10,7 +10,7 @@ from typing import Any
 from lab.manifest.workloads import get_mapping
 from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, QUOTA_STEP_MILLI, milli_cpu_to_shares
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
-from lab.rules.expected import SIDECAR, NodeRules, iter_containers
+from lab.rules.expected import SIDECAR, Key, NodeRules, iter_containers
 from lab.rules.pods import (
     NODE_CRITICAL,
     are_all_containers_limited,
@@ -29,7 +29,27 @@ WEIGHTS = {
 _FILES = {"cpu": "cpu.max", "memory": "memory.max"}
 
 
-def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules) -> dict[str, str]:
+def explain_values(spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules) -> dict[Key, str]:
+    """Return the calculation of each cgroup file and of ``oom_score_adj``, for the pod and its containers."""
+    formulas = {("", file): text for file, text in _explain_pod_values(spec, pod, qos, node).items()}
+    for title, kind, container in iter_containers(spec, pod):
+        limits = compute_container_limits(pod, container)
+        request = container.requests.get("cpu")
+        from_limit = ""
+        if request is None:
+            request = limits["cpu"]
+            if request:
+                from_limit = " (request defaults to the limit)"
+        formulas[title, "cpu.weight"] = f"{_format_shares(request)}{from_limit}, converted by runc"
+        for name, file in _FILES.items():
+            origin = "its limit" if container.limits.get(name) else "the pod-level limit"
+            formulas[title, file] = f"{origin}: {_format_limit(name, limits[name])}" if limits[name] else "no limit"
+        sidecar = kind == SIDECAR and node.protects_sidecars
+        formulas[title, "oom_score_adj"] = _explain_oom_score_adj(spec, pod, container, qos, node, sidecar=sidecar)
+    return formulas
+
+
+def _explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules) -> dict[str, str]:
     """Return the calculation of each pod cgroup file."""
     overhead = parse_resource_list(spec, "overhead")
     if qos == BEST_EFFORT:
@@ -82,29 +102,6 @@ def _find_unlimited_container(spec: Mapping[str, Any], pod: PodResources, resour
         if not container.limits.get(resource):
             return name
     return ""
-
-
-def explain_container_values(
-    spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules
-) -> dict[str, dict[str, str]]:
-    """Return the calculation of each cgroup file and of ``oom_score_adj``, by container."""
-    formulas = {}
-    for title, kind, container in iter_containers(spec, pod):
-        limits = compute_container_limits(pod, container)
-        request = container.requests.get("cpu")
-        from_limit = ""
-        if request is None:
-            request = limits["cpu"]
-            if request:
-                from_limit = " (request defaults to the limit)"
-        texts = {"cpu.weight": f"{_format_shares(request)}{from_limit}, converted by runc"}
-        for name, file in _FILES.items():
-            origin = "its limit" if container.limits.get(name) else "the pod-level limit"
-            texts[file] = f"{origin}: {_format_limit(name, limits[name])}" if limits[name] else "no limit"
-        sidecar = kind == SIDECAR and node.protects_sidecars
-        texts["oom_score_adj"] = _explain_oom_score_adj(spec, pod, container, qos, node, sidecar=sidecar)
-        formulas[title] = texts
-    return formulas
 
 
 def format_legend(node: NodeRules) -> str:

@@ -58,22 +58,19 @@ def find_zero_storage_limit(pod: PodResources) -> Iterator[str]:
 
 def find_blank_quantities(spec: Mapping[str, Any]) -> Iterator[str]:
     """Yield one warning if requests or limits have no value, because clients treat them differently."""
-    names = dict.fromkeys(_iter_blank_names(spec))
-    if names:
-        yield (
-            f"no value for {', '.join(names)}: omitted here, as by `kubectl apply`; "
-            "`kubectl create` and server-side apply read it as 0"
-        )
-
-
-def _iter_blank_names(spec: Mapping[str, Any]) -> Iterator[str]:
+    names: dict[str, None] = {}
     for resources in iter_written(spec):
         if not isinstance(resources, dict):
             continue
         for kind in ("requests", "limits"):
             for name, value in get_mapping(resources, kind).items():
                 if value is None:
-                    yield f"{kind}.{name}"
+                    names[f"{kind}.{name}"] = None
+    if names:
+        yield (
+            f"no value for {', '.join(names)}: omitted here, as by `kubectl apply`; "
+            "`kubectl create` and server-side apply read it as 0"
+        )
 
 
 def find_conflicting_defaults(spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]]) -> Iterator[str]:
