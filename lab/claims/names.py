@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Mapping
+from typing import TypeGuard
 
 from lab.claims.api_objects import ApiShape
 from lab.claims.language import Claim, list_expressions
@@ -47,7 +48,7 @@ def _resolve(node: ast.AST, variables: Variables, errors: list[str]) -> Shape:
         for clause in node.generators:
             items = _resolve(clause.iter, variables, errors)
             # Iterating over a mapping gives its keys.
-            item = items.item if isinstance(items, Each) and not items.kind else None
+            item = items.item if _is_list(items) else None
             variable = str(_get_key(clause.target))
             variables = {**variables, variable: item}
             for test in clause.ifs:
@@ -61,6 +62,10 @@ def _resolve(node: ast.AST, variables: Variables, errors: list[str]) -> Shape:
     for child in children:
         _resolve(child, variables, errors)
     return None
+
+
+def _is_list(shape: Shape) -> TypeGuard[Each]:
+    return isinstance(shape, Each) and not shape.kind
 
 
 def _select(node: ast.Attribute | ast.Subscript, shape: Shape, errors: list[str]) -> Shape:

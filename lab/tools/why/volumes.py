@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from fractions import Fraction
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.model import ParseError
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
@@ -23,6 +23,11 @@ from lab.rules.quantities import parse_quantity
 from lab.tools.admission.notation import Notation
 
 _STORAGE = "ephemeral-storage"
+
+
+class _Bound(NamedTuple):
+    limit: Fraction
+    title: str
 
 
 def list_sized_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -66,21 +71,21 @@ def _describe_memory_bound(
 ) -> str:
     if minor < 34:
         pod = replace(pod, block=None)
-    bounds: list[tuple[Fraction, str]] = []
+    bounds: list[_Bound] = []
     limits = {name: container.limits.get("memory", Fraction(0)) for name, _, container in iter_containers(spec, pod)}
     writers = _list_writers(spec, volume)
     if writers and all(limits[name] for name in writers):
         total = sum((limits[name] for name in writers), Fraction(0))
         noun = "limit" if len(writers) == 1 else "limits"
         names = ", ".join(f"`{name}`" for name in writers)
-        bounds.append((total, f"the memory {noun} of {names}"))
+        bounds.append(_Bound(total, f"the memory {noun} of {names}"))
     overhead = parse_resource_list(spec, "overhead")
     shared = compute_pod_limits(pod, BURSTABLE, overhead, minor).get("memory")
     if shared:
-        bounds.append((shared, "the pod's memory limit"))
+        bounds.append(_Bound(shared, "the pod's memory limit"))
     if not bounds:
         return ""
-    limit, title = min(bounds, key=lambda bound: bound[0])
+    limit, title = min(bounds, key=lambda bound: bound.limit)
     if limit >= size:
         return ""
     return f"its files are in memory and count against {title} ({notation.format('memory', limit)})"
