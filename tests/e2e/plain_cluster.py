@@ -44,8 +44,17 @@ def wait_for(description, list_pending):
     wait_until(description, probe, Deadline.after(PATIENCE_S), interval_s=0.5)
 
 
-def list_objects(cluster, kinds, *flags):
-    return json.loads(cluster.kubectl.call("get", kinds, "-A", "-o", "json", *flags).stdout)["items"]
+def list_objects(cluster, resource, group="api/v1"):
+    """Ask the API server directly. A kubectl for each poll would take CPU time from the node."""
+    return json.loads(cluster.kubectl.raw(f"/{group}/{resource}"))["items"]
+
+
+def wait_for_deletion(cluster):
+    def list_pending():
+        objects = list_objects(cluster, "replicasets", "apis/apps/v1") + list_objects(cluster, "pods")
+        return [get_name(obj) for obj in objects]
+
+    wait_for("the deletion", list_pending)
 
 
 def create(cluster, objects, *flags, check=True):
@@ -110,7 +119,7 @@ def submit(cluster, workloads):
 
     def list_pending():
         pods = list_objects(cluster, "pods")
-        failures = list_objects(cluster, "events", "--field-selector=reason=FailedCreate")
+        failures = list_objects(cluster, "events?fieldSelector=reason=FailedCreate")
         pending = []
         for workload in workloads:
             name = get_name(workload)
@@ -190,7 +199,7 @@ def run_batch(cluster, folders):
             else:
                 outcomes[name] = describe_rejection(rejections[name])
     cluster.kubectl.call("delete", ",".join(reversed(KINDS)), "-A", "--all", "--wait=false")
-    wait_for("the deletion", lambda: [get_name(obj) for obj in list_objects(cluster, "replicasets,pods")])
+    wait_for_deletion(cluster)
     return outcomes
 
 

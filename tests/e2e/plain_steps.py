@@ -9,7 +9,16 @@ from lab.nodes.host import Command
 from lab.workloads.steps.hog import READ_SUMMARY
 from tests.e2e.generated_folders import KINDS, get_name, get_pod_spec
 from tests.e2e.generated_steps import TARGET_MIB, VICTIM_MIB
-from tests.e2e.plain_cluster import SLEEP, create, is_ready, list_objects, select_named, submit, wait_for
+from tests.e2e.plain_cluster import (
+    SLEEP,
+    create,
+    is_ready,
+    list_objects,
+    select_named,
+    submit,
+    wait_for,
+    wait_for_deletion,
+)
 from tests.kubernetes.kept import IMAGE
 
 HOLD = f"trap exit TERM; dd if=/dev/zero bs={VICTIM_MIB}M count=1 | sleep 100000 & wait"
@@ -46,9 +55,8 @@ def start(cluster, workloads, victim):
     rejections = submit(cluster, replaced)
 
     def list_pending():
-        pods = [
-            pod for workload in workloads for pod in select_named(list_objects(cluster, "pods"), get_name(workload))
-        ]
+        listed = list_objects(cluster, "pods")
+        pods = [pod for workload in workloads for pod in select_named(listed, get_name(workload))]
         return [pod["status"] for pod in pods if not is_ready(pod) and not find_unschedulable(pod)]
 
     wait_for("ready or unschedulable pods", list_pending)
@@ -71,7 +79,7 @@ def has_taint(cluster):
 
 
 def list_evictions(cluster, folder):
-    return select_named(list_objects(cluster, "events", "--field-selector=reason=Evicted"), folder.name)
+    return select_named(list_objects(cluster, "events?fieldSelector=reason=Evicted"), folder.name)
 
 
 def collect_fates(cluster, folder):
@@ -101,5 +109,5 @@ def collect_fates(cluster, folder):
 
     cluster.kubectl.call("delete", ",".join(reversed(KINDS)), "-A", "--all", "--wait=false")
     cluster.node.host.run(Command(argv=("systemctl", "stop", "plain-hog")))
-    wait_for("the deletion", lambda: [get_name(obj) for obj in list_objects(cluster, "replicasets,pods")])
+    wait_for_deletion(cluster)
     return fates
