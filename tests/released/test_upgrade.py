@@ -32,6 +32,7 @@ EARLIER = {
     "0.16.1": "f82e5162",
     "0.16.2": "fa0fde86",
     "0.17.0": "c120bc10",
+    "0.17.1": "fabce3d1",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
