@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import gc
 import math
 import os
@@ -91,6 +92,16 @@ def pytest_xdist_auto_num_workers():
     """Return two workers for each core, because many tests wait, as far as they fit in the available memory."""
     fitting = psutil.virtual_memory().available // WORKER_BYTES
     return max(1, min(fitting, 2 * CORES, MOST_WORKERS))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """Let one worker at a time import a file. Only the first then compiles it, and the others read its bytecode."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -8,6 +8,7 @@ import pytest
 
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local.provider import LocalProvider
+from tests.helpers.own_core import confine
 from tests.nodes.sshd import serving
 
 
@@ -18,7 +19,10 @@ def provider(cache, artifacts):
 
 @pytest.fixture(scope="module")
 def node(provider, turn):
-    with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
+    with (
+        provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node,
+        confine(shared_node.machine_pid),
+    ):
         shared_node.set_up()
         yield shared_node
 
