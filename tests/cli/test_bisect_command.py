@@ -41,6 +41,7 @@ def test_the_warning_of_a_verdict_is_shown(bisect, capfd, monkeypatch):
     assert "warning: the lab replaces the program" in capfd.readouterr().err
 
 
+@pytest.mark.exhaustive
 def test_the_newest_stored_attempt_decides(bisect, node, capfd):
     assert main(bisect) == EXIT_OK
     del node.texts_by_version["v1.37.9"]

@@ -104,7 +104,7 @@ def test_missing_and_the_summary_agree_after_any_edit(measured, capfd, name, num
     assert is_reused == (is_current and (not is_upgraded or file == "CLAIM.md"))
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "old", "new", "change"),
     [
@@ -156,6 +156,7 @@ def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, c
     assert read_junit() == {("upstream-v1.37.2.class", "is-burstable"): "system-out"}
 
 
+@pytest.mark.exhaustive
 def test_junit_and_export_keep_environments_apart(experiment, node, monkeypatch):
     assert main([*RUN, "v1.37.1,v1.37.2"]) == 0
     use_engine(monkeypatch, "kvm")
@@ -170,6 +171,7 @@ def test_junit_and_export_keep_environments_apart(experiment, node, monkeypatch)
     assert [row["value"] for row in rows if "engine=kvm" in row["environment"]] == ["BestEffort"]
 
 
+@pytest.mark.exhaustive
 def test_missing_finds_the_attempt_of_its_environment_behind_a_newer_one(experiment, node, monkeypatch):
     assert main([*RUN, "v1.37.1"]) == 0
     with monkeypatch.context() as patch:

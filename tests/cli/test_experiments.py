@@ -114,6 +114,7 @@ def measure_with_other_release(monkeypatch, version):
         assert main(["run", "--versions", version, "--stages", "class"]) == EXIT_OK
 
 
+@pytest.mark.exhaustive
 def test_a_change_in_the_lab_is_named_beside_the_earlier_verdict(node, runs, capfd, monkeypatch):
     measure_with_other_release(monkeypatch, OLD)
     node.texts_by_version[NEW] = UNFIXED_TEXTS
@@ -340,7 +341,7 @@ def test_the_reference_is_a_baseline_only_with_the_same_software(node, runs, mon
     assert "no change was confirmed" in read_closing(capfd)
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -414,6 +415,7 @@ def withhold(monkeypatch, **fields):
     monkeypatch.setattr(Stage, "values", lambda stage, observation: [*list_values(stage, observation), extra])
 
 
+@pytest.mark.exhaustive
 def test_values_that_a_starved_node_hid_are_named_although_the_claims_hold(node, runs, capfd, monkeypatch):
     withhold(monkeypatch)
     node.texts_by_version[NEW] = set_swap("0")
@@ -443,7 +445,7 @@ def test_a_hidden_duration_is_no_reason_to_measure_again(runs, capfd, monkeypatc
     assert "not compared" not in read_closing(capfd)
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("losses_s", "runs_made"), [([60], 2), ([0, 60], 4)], ids=["at first", "in a repetition"])
 def test_a_time_that_shared_cores_explain_is_no_change(node, runs, capfd, monkeypatch, losses_s, runs_made):
     def list_time(stage, observation):
@@ -470,6 +472,7 @@ def test_a_time_that_shared_cores_explain_is_no_change(node, runs, capfd, monkey
     assert len(runs.versions) == runs_made
 
 
+@pytest.mark.exhaustive
 def test_an_interrupted_repetition_continues(node, runs, capfd):
     def interrupt():
         raise Interrupted("interrupted")

@@ -114,7 +114,7 @@ def test_an_outdated_kernel_reuses_its_own_attempts(machine, node):
     assert node.count_nodes() == 1
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("older", OLDER_KERNELS)
 def test_a_search_measures_an_attempt_of_another_kernel_again(machine, node, bisect, capfd, older):
     machine.update(older)
@@ -127,6 +127,7 @@ def test_a_search_measures_an_attempt_of_another_kernel_again(machine, node, bis
     assert "the same on v1.37.8 and v1.37.9" in " ".join(capfd.readouterr().out.split())
 
 
+@pytest.mark.exhaustive
 def test_an_attempt_without_the_services_that_it_needs_is_apart(machine, node, bisect, capfd):
     machine.update(services=True, without_services=["v1.37.8"])
     node.texts_by_version = {"v1.37.8": UNFIXED_TEXTS}
@@ -173,6 +174,7 @@ def test_an_attempt_records_its_revision(machine):
     assert revisions.find_revision(attempt) == revisions.CURRENT
 
 
+@pytest.mark.exhaustive
 def test_an_attempt_of_a_newer_revision_is_apart(machine, node, monkeypatch):
     main([*RUN, "v1.37.8"])
     with monkeypatch.context() as newer_lab:
@@ -195,6 +197,7 @@ def test_the_raw_output_of_a_released_attempt_tells_its_node_setup(release, has_
     assert (node_setup.SERVICES in setup) == has_services
 
 
+@pytest.mark.exhaustive
 def test_a_run_of_the_article_leaves_the_command_that_joins_the_tables_to_the_summary(machine, node, capfd):
     article = [str(ROOT), "--results", "results"]
     machine.update(OLDER_KERNELS[0])

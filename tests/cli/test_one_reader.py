@@ -131,6 +131,7 @@ def write_shop(files, extra=""):
     write_files({"shop/app/values.yaml": "name: web\nresources: {}", **files})
 
 
+@pytest.mark.exhaustive
 def test_values_are_found_although_a_template_may_read_any_file(ask):
     files = {"shop/app/env/prod.yaml": "name: prod", "shop/app/config/app.yaml": "name: a\nport: 80"}
     write_shop(files, '{{ .Files.Get (printf "%s/%s" "config" .Values.name) }}')
@@ -139,6 +140,7 @@ def test_values_are_found_although_a_template_may_read_any_file(ask):
     assert [entry["file"] for entry in ask("scan shop --render")[0]["unused_values"]] == ["shop/app/env/prod.yaml"]
 
 
+@pytest.mark.exhaustive
 def test_values_in_a_hidden_folder_are_named_and_rendered_on_request(ask):
     hidden = "shop/app/.env/prod.yaml"
     write_shop({hidden: "name: prod", "shop/app/.github/workflows/test.yml": "name: test\njobs: {}"})

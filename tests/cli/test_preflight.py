@@ -114,7 +114,7 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     assert not any(cloud.resources.values())
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("system", ["mac", "windows"])
 def test_a_workflow_can_be_written_on_any_system(system):
     assert "runs-on" in platforms.run_lab(system, "run", "--versions", "1.37", "--github")
@@ -126,6 +126,7 @@ def test_only_the_job_that_builds_the_image_is_privileged(capfd):
     assert [name for name, job in jobs.items() if "--privileged" in str(job["container"])] == ["prepare"]
 
 
+@pytest.mark.exhaustive
 def test_windows_has_no_nodes(cloud):
     assert "nodes need Linux" in platforms.run_lab("windows", *RUN, *ALLOW, code=2)
     assert not cloud.calls

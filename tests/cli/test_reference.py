@@ -90,6 +90,7 @@ def test_the_users_falsified_claims_come_first(clone, capfd, engine, started):
     assert f"Measured on 1 {'December 2026' if started < LATER else 'January 2027'} on local nodes ({engine}," in answer
 
 
+@pytest.mark.exhaustive
 def test_the_reference_fills_marked_columns_after_the_users(clone, capfd):
     measure("v1.37.1")
     lab(capfd, "summary", "--html", "page.html")
@@ -103,6 +104,7 @@ def test_the_reference_fills_marked_columns_after_the_users(clone, capfd):
     assert "<th>v1.37.1</th><th>v1.34.12 (reference)</th>" in (clone / "page.html").read_text()
 
 
+@pytest.mark.exhaustive
 def test_a_diff_marks_the_stage_that_the_user_did_not_measure(clone, capfd):
     measure("v1.36.5")
     measure("v1.37.1")
@@ -172,6 +174,7 @@ def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd):
     assert "1 added attempt older than yours or with other flags, and in no table" in output
 
 
+@pytest.mark.exhaustive
 def test_junit_marks_every_test_of_the_reference(clone, capfd):
     with (clone / "manifests/cases.toml").open("a") as cases:
         cases.write("\n[kubelet]\nmaxPods = 7\n")
@@ -257,6 +260,7 @@ def test_a_refused_add_changes_nothing(clone, capfd, version):
     assert sorted(clone.rglob("*")) == before
 
 
+@pytest.mark.exhaustive
 def test_an_edited_shared_template_makes_another_experiments_attempt_outdated(experiment, node, capfd, monkeypatch):
     shared = Path(shutil.copytree(TEMPLATES, experiment.folder.parent / "shared"))
     monkeypatch.setattr("lab.experiment.templates.TEMPLATES", shared)

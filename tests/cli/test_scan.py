@@ -499,6 +499,7 @@ def test_after_an_upgrade_only_existing_pods_are_affected(cluster):
     assert [cause["cause"] for cause in data["causes"] if cause["fixes"]] == ["Pod old, namespace n"]
 
 
+@pytest.mark.exhaustive
 def test_pods_that_only_need_a_restart_come_with_its_command(cluster, capsys):
     pods = [live(f"web-{n}", owner="StatefulSet/web", stored="BestEffort", namespace="shop") for n in range(2)]
     cluster({"/api/v1/pods": pods}, version="v1.37.2")
@@ -507,6 +508,7 @@ def test_pods_that_only_need_a_restart_come_with_its_command(cluster, capsys):
     assert "      kubectl --context=prod rollout restart -n shop statefulset/web\n" in capsys.readouterr().out
 
 
+@pytest.mark.exhaustive
 def test_after_the_cure_templates_are_unaffected_and_existing_pods_must_be_recreated(cluster):
     answers = {"/apis/apps/v1/deployments": [live("web")], "/api/v1/pods": [live("old", stored="BestEffort")]}
     before = cluster(answers)[1]
@@ -579,7 +581,7 @@ def test_advice_for_an_exported_pod(run, tmp_path, labels, phase, argv, text):
     assert text in " ".join(run("x.json", *argv)[1].split())
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("container", "namespace", "affected"),
     [
@@ -604,6 +606,7 @@ def test_the_cluster_decides_about_a_runner_without_requests(cluster, container,
     assert [finding["affected"] for finding in data["findings"]] == [affected]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("name", "code"), [("one", 0), ("another", 1)])
 def test_only_its_own_job_pod_clears_a_runner(cluster, name, code):
     labels = {"job.runner.gitlab.com/pod": "x", "manager.runner.gitlab.com/name": name}
@@ -631,6 +634,7 @@ def test_finished_pods_are_skipped(cluster):
     assert (data["pods"], data["affected"]) == (1, 1)
 
 
+@pytest.mark.exhaustive
 def test_limit_ranges_apply_to_templates(cluster):
     bare = {"resources": {}, "containers": [{"name": "a"}]}
     ranges = [{"metadata": {"namespace": "n"}, "spec": {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}}]

@@ -229,6 +229,7 @@ def test_a_label_that_the_build_changes_rules_out_no_patch():
     assert list_source_lines() == [[5]]
 
 
+@pytest.mark.exhaustive
 @needs_kubectl
 def test_a_patch_keeps_its_line_if_the_build_changes_the_namespace():
     write({"a.yaml": affected("web", "namespace: a"), "p.yaml": PATCH % "web, namespace: a"})
@@ -237,6 +238,7 @@ def test_a_patch_keeps_its_line_if_the_build_changes_the_namespace():
     assert list_results() == [("a.yaml", 5, "error"), ("p.yaml", 5, "error")]
 
 
+@pytest.mark.exhaustive
 @needs_kubectl
 def test_a_patch_for_another_namespace_is_not_blamed():
     write(

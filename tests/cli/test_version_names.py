@@ -142,6 +142,7 @@ def test_a_custom_build_is_named_by_its_folder_and_not_by_its_minor_version(lab,
     assert name_sides(lab, "1.37", str(build)).startswith("From v1.37.1 (reference) to v1.37.3+")
 
 
+@pytest.mark.exhaustive
 def test_bisect_searches_the_releases_of_k3s_once_each(lab, droplets, node, tmp_path):
     for name in ("v1.37.8", "v1.37.9+k3s1", "k3s-v1.37.10-rc1+k3s1-linux-amd64.xz", "v1.37.10", "v1.37.10+k3s1"):
         (tmp_path / "artifacts" / name).mkdir(parents=True)
@@ -207,7 +208,7 @@ def test_a_folder_does_not_compare_an_attempt_with_its_copy_in_a_part_of_it(lab,
     assert {cell for row in answer["values"] for cell in row["cells"]} == {"v1.37.1 / v1.37.0"}
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("folder", ["", "other:"])
 def test_every_name_that_an_error_offers_selects_its_own_cell(lab, experiment, folder):
     store_with_gates(experiment.folder, "v1.37.1")

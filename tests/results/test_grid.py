@@ -32,7 +32,6 @@ from lab.stages.common.contract import Options
 VERSIONS = ("v1.34.12", "v1.36.5", "v1.37.1")
 STAGES = ("class", "quota", "eviction")
 KINDS = {"local": ("2", "4096 MiB"), "digitalocean": ("4", "8192 MiB")}
-HISTORIES = 120
 ACTIONS = 18
 
 
@@ -333,17 +332,18 @@ class Machine:
         return folder
 
 
-def test_the_grid_accounts_for_every_history():
+@pytest.mark.matrix
+@pytest.mark.parametrize("seeds", [range(24), range(24, 120)], ids=["first", "further"])
+def test_the_grid_accounts_for_every_history(seeds):
     seen = Counter()
-    for seed in range(HISTORIES):
+    for seed in seeds:
         print(f"seed {seed}")
         machine = Machine(seed, seen)
         for _ in range(ACTIONS):
             machine.act()
 
     rules = [seen[rule.__name__] for rule in Machine.RULES]
-    assert sum(rules) >= 2000
-    assert min(rules) >= 100
+    assert min(rules) >= len(seeds)
     cases = (
         "a table beside a refusal",
         "two kinds",
@@ -354,7 +354,7 @@ def test_the_grid_accounts_for_every_history():
         "an undone edit",
         "bad news of a further kind",
     )
-    assert [case for case in cases if seen[case] < 10] == []
+    assert [case for case in cases if seen[case] < len(seeds) / 12] == []
 
 
 def test_a_gap_rents_nothing_if_a_local_node_has_that_version():

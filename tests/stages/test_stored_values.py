@@ -141,6 +141,7 @@ def list_broken_links(values, raw):
     return broken
 
 
+@pytest.mark.matrix
 @each_folder
 def test_every_source_is_a_stored_line(folder):
     for _, raw, _, values in read_samples(folder):

@@ -38,6 +38,7 @@ def test_one_version_again_keeps_the_other_and_shows_the_previous_value(measured
     assert "Its class Burstable BestEffort Verdict" in lab(capfd, "summary")
 
 
+@pytest.mark.exhaustive
 def test_a_previous_value_of_other_inputs_stays_out_of_the_table(measured, node, capfd):
     edit(measured, "100m", "200m")
     assert "Its class (outdated)" in lab(capfd, "summary")
@@ -64,6 +65,7 @@ def test_the_plan_gives_the_reason_for_each_stage(measured, capfd):
     assert [row["state"] for row in json.loads(capfd.readouterr().out)["missing"]] == ["changed", "missing", "missing"]
 
 
+@pytest.mark.exhaustive
 def test_the_command_after_a_cost_limit_works(measured, node, capfd):
     node.price = Decimal(7)
     output = lab(capfd, *RUN, BOTH, "--max-cost", "0.01", code=EXIT_USAGE)
@@ -88,6 +90,7 @@ def test_a_deleted_script_is_named_before_a_node_boots(scripts, node, monkeypatc
     assert node.count_nodes() == 0
 
 
+@pytest.mark.exhaustive
 def test_scripts_that_the_installation_does_not_use_get_one_warning(scripts, node, capfd):
     assert "warning" not in lab(capfd, *RUN, BOTH)
     (scripts / "hog.py").write_text("# Edited.\n")

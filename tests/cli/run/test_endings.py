@@ -45,6 +45,7 @@ def test_the_full_run_with_a_missed_prediction_fits_one_screen(clone):
     assert check_ending(clone, "full-run", "run", "--versions", "v1.34.12,v1.37.1") <= 24
 
 
+@pytest.mark.exhaustive
 def test_the_summary_of_a_fresh_clone_fits_one_screen(clone):
     shutil.copytree(ROOT / "results/_reference", clone.folder / "results/_reference", dirs_exist_ok=True)
     assert check_ending(clone, "reference", "summary") <= 24

@@ -52,6 +52,7 @@ def test_the_command_measures_only_what_is_outdated(experiment, node, capfd, mon
     assert main(["summary", *location]) == EXIT_OK
 
 
+@pytest.mark.exhaustive
 def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):  # noqa: F811
     measure("v1.34.12", "cpu")
     measure("v1.37.1", "cpu", started="2027-02-01T00:00:00.000+00:00", inputs={"param/pairs": 5})
@@ -59,6 +60,7 @@ def test_the_command_keeps_the_larger_number_of_repetitions(clone, capfd):  # no
     assert shlex.join(command) == "run --versions v1.34.12,v1.37.1 --stages cpu --missing --reps 5 --provider local"
 
 
+@pytest.mark.exhaustive
 def test_each_environment_gets_its_own_command(clone, capfd):  # noqa: F811
     for engine, version in (("kvm", "v1.34.12"), ("user-mode", "v1.36.5")):
         measure(version, "cpu", engine=engine)
@@ -107,6 +109,7 @@ def test_another_kind_of_node_is_shown_beside_the_refusal(clone, capfd):  # noqa
     assert "--size s-4vcpu-8gb" in error
 
 
+@pytest.mark.exhaustive
 def test_a_command_that_has_just_failed_to_help_is_not_advised_again(experiment, node, capfd):
     run = ["run", "--stages", "class", "--versions"]
     assert main([*run, "v1.37.1"]) == EXIT_OK

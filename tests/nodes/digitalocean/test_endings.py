@@ -46,6 +46,7 @@ def run(cloud, tmp_path):
         yield run_lab
 
 
+@pytest.mark.exhaustive
 def test_a_finished_run_sums_its_droplets_outside_the_json(run, cloud):
     code, output, ending = run("--versions", "1.34", "--json")
 

@@ -53,7 +53,7 @@ def read_diff(capfd, *arguments):
     return " ".join(run_diff(capfd, *arguments).split())
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("step", ["1.36 1.37", "1.37 1.38", "1.34 1.35", "1.35 1.36"])
 def test_a_step_of_the_survey_fits_on_a_screen(capfd, monkeypatch, step):
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
@@ -130,6 +130,7 @@ def test_a_stage_that_one_side_lacks_is_named(results, capfd):
     )
 
 
+@pytest.mark.exhaustive
 def test_a_manifest_that_was_edited_since_is_not_quoted(tmp_path, capfd):
     survey = shutil.copytree(SURVEY, tmp_path / "survey")
     manifest = survey / "dry-runs.yaml"

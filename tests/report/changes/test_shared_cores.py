@@ -120,7 +120,7 @@ def test_another_grace_period_is_listed_on_shared_cores():
     assert "Soft threshold, grace period of 60 s" in text
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("folder", "label"), [(GRACE_PERIOD, "Hard threshold"), ("experiments/build-time", "Compile time")]
 )

@@ -235,7 +235,7 @@ def test_credentials_come_from_helm_repo_add(check, charts, write, address):
     assert_judged(check("--download"), "db-1.0.0")
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("write", [write_umbrella, write_helm_charts])
 def test_an_oci_registry_gets_the_login_of_helm(check, tmp_path, write):
     with remotes.serve_registry(tmp_path / "registry") as url:
@@ -288,7 +288,7 @@ def test_nothing_is_requested_without_the_flag(check, remote):
     assert "--download" in report.text
 
 
-@pytest.mark.matrix
+@pytest.mark.exhaustive
 def test_a_server_that_is_down_is_one_unjudged_part(check, remote):
     server, write = remote
     write(add_password(server.url))

@@ -21,6 +21,7 @@ from lab.tools.reader.listing import Listing
 from lab.tools.reader.rendering import RenderingJob, render_all
 from lab.tools.unjudged.gaps import Gap, Unjudged
 from tests.helpers.manifests import open_input
+from tests.helpers.selection import scale_examples
 from tests.tools.check.samples import DEFINITION, SETTINGS, write_chart, write_deployment, write_files
 
 needs_helm = pytest.mark.skipif(not shutil.which("helm"), reason="helm is not installed")
@@ -200,7 +201,7 @@ SURROUNDINGS = [
 
 @needs_helm
 @needs_kubectl
-@settings(max_examples=12, suppress_health_check=list(HealthCheck), deadline=None)
+@settings(max_examples=scale_examples(12), suppress_health_check=list(HealthCheck), deadline=None)
 @given(
     places=st.lists(st.sampled_from(PLACES), min_size=1, unique=True),
     surroundings=st.lists(st.sampled_from(SURROUNDINGS), max_size=3),
