@@ -8,7 +8,6 @@ import re
 
 from lab.tools.helm.chart import Chart
 from lab.tools.helm.charts import DEFAULT_FILES, find_chart, name_in_chart
-from lab.tools.helm.coverage import ChartTemplates
 
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 
@@ -19,14 +18,14 @@ class Charts:
     def __init__(self) -> None:
         self.find = functools.cache(find_chart)
         self.is_template = functools.cache(self._is_template)
-        self._templates: dict[str, ChartTemplates] = {}
+        self._opened: dict[str, Chart] = {}
 
-    def open(self, chart: str) -> ChartTemplates:
-        """Return the templates of the chart in a directory or an archive."""
+    def open(self, chart: str) -> Chart:
+        """Return the chart in a directory or an archive."""
         path = os.path.normpath(chart)
-        if path not in self._templates:
-            self._templates[path] = ChartTemplates(Chart.open(path))
-        return self._templates[path]
+        if path not in self._opened:
+            self._opened[path] = Chart.open(path)
+        return self._opened[path]
 
     def is_part(self, file: str, chart: str) -> bool:
         """Return whether a file is a template, also for ``tpl``, or a subchart, the defaults or the documentation."""
@@ -35,7 +34,7 @@ class Charts:
             return False
         if name in DEFAULT_FILES or _PART.search(name):
             return True
-        files = self.open(chart).chart
+        files = self.open(chart)
         return files.may_read(name) and "{{" in (files.read(name) or "")
 
     def _is_template(self, file: str) -> bool:

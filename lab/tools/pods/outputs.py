@@ -13,7 +13,6 @@ from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
 from lab.tools.helm import charts
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart_output import ChartOutput
-from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.pods import repetitions
 from lab.tools.reader.chart_files import is_plain_workload, is_replaced_by_chart, list_unpacked_charts
 from lab.tools.reader.listing import ListedFile
@@ -115,7 +114,7 @@ class RenderedInput:
         """The chart of each values file that was not rendered."""
         folders: dict[str, str] = {}
         for root, output in self.charts.items():
-            for folder, chart in list_unpacked_charts(root, output.templates.chart).items():
+            for folder, chart in list_unpacked_charts(root, output.chart).items():
                 folders |= dict.fromkeys(list_values_files(folder, chart), folder)
         return folders
 
@@ -195,10 +194,10 @@ def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], r
     outputs = {minors: rendering.output for minors, rendering in by_minors.items() if not rendering.error}
     unit = RenderedUnit(folder, is_chart=True)
     if merged := list(helm.merge_versions(outputs, is_partial=bool(errors))):
-        templates = reader.known_charts.open(folder)
-        unit.chart = ChartOutput(templates, by_minors[max(outputs)].call, merged, reader.listing.exclusions)
+        chart = reader.known_charts.open(folder)
+        unit.chart = ChartOutput(chart, by_minors[max(outputs)].call, merged, reader.listing.exclusions)
         for source, text in merged:
-            file = _attribute(source, templates)
+            file = _attribute(source, unit.chart)
             texts = unit.outputs.setdefault(file, [])
             if source not in unit.chart.excluded:
                 texts.append(InputText(text, file, source=f"{folder}: {source}"))
@@ -210,9 +209,9 @@ def _merge_chart(folder: str, by_minors: Mapping[helm.Minors, ChartRendering], r
     return unit
 
 
-def _attribute(source: str, templates: ChartTemplates) -> str:
+def _attribute(source: str, output: ChartOutput) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
-    template = templates.by_source.get(source)
+    template = output.templates.get(source)
     if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):
         return template.location.name
-    return templates.chart.location.join(charts.CHART_FILE).name
+    return output.chart.location.join(charts.CHART_FILE).name

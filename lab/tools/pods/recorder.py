@@ -58,7 +58,7 @@ class Recorder:
             return
         unit = self._rendering.find_unit(chart, is_chart=True) if self._rendering else None
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or self._is_chart_part(file, chart) or self._charts.open(chart).chart.is_library:
+        if is_unrendered or self._is_chart_part(file, chart) or self._charts.open(chart).is_library:
             self.add_chart(chart)
         else:
             self._account.add(Unjudged(gap, file, command=command))
@@ -77,7 +77,7 @@ class Recorder:
 
     def add_chart(self, chart: str) -> None:
         """Record a chart, unless it was rendered or is a library."""
-        opened = self._charts.open(chart).chart
+        opened = self._charts.open(chart)
         entry = self._find_failure(chart, CHART)
         if opened.is_library or entry is None:
             return

@@ -35,7 +35,7 @@ def is_replaced_by_chart(listed: ListedFile, folder: str, known: Charts) -> bool
         return False
     if listed.named and known.is_part(listed.path, folder) and "{{" in read_if_possible(listed.path):
         return True
-    if not known.open(folder).chart.may_read(name):
+    if not known.open(folder).may_read(name):
         return False
     return not (is_plain_workload(listed.path) or (listed.named and has_object(read_if_possible(listed.path))))
 

@@ -138,7 +138,7 @@ class ChartFinder:
         """Return the charts in some directories, without libraries and excluded ones."""
         charts = {}
         for folder in folders:
-            chart = self.known.open(folder).chart
+            chart = self.known.open(folder)
             if not (chart.is_library or self.listing.exclusions.exclude(os.path.join(folder, CHART_FILE))):
                 charts[folder] = chart
         return charts
@@ -167,7 +167,7 @@ class ChartFinder:
     def _is_data(self, listed: ListedFile, folder: str) -> bool:
         folder = find_innermost_chart(listed.path, folder)
         name = name_in_chart(listed.path, folder)
-        return not (listed.named or name.startswith("crds/")) and self.known.open(folder).chart.may_read(name)
+        return not (listed.named or name.startswith("crds/")) and self.known.open(folder).may_read(name)
 
     def _is_named_values(self, listed: ListedFile) -> bool:
         if not (self.is_exhaustive and listed.named and has_values_name(listed.path)):

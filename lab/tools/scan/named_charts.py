@@ -16,7 +16,6 @@ from lab.tools.external.programs import Access, Fault, ToolResult, run_all
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.chart_output import ChartOutput
-from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.helm.errors import explain_error
 from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.helm.values_files import ValuesFile
@@ -51,8 +50,8 @@ class NamedChart:
         merged = list(helm.merge_versions(outputs))
         # A chart that cannot be downloaded counts as unreadable.
         self._archive = b"" if local else _pull(name)
-        templates = ChartTemplates(local or Chart.unpack(Location(name), self._archive))
-        self.output = ChartOutput(templates, calls[max(outputs)], merged, selection.listing.exclusions)
+        chart = local or Chart.unpack(Location(name), self._archive)
+        self.output = ChartOutput(chart, calls[max(outputs)], merged, selection.listing.exclusions)
         self.manifests = "".join(text for source, text in merged if source not in self.output.excluded)
 
     def _require_output(self, results: Sequence[ToolResult], minors: helm.Minors) -> None:

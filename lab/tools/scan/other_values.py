@@ -29,9 +29,7 @@ from lab.tools.external import programs
 from lab.tools.fragments import mentions_pods
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Location
-from lab.tools.helm.chart_output import ChartOutput, is_excluded
-from lab.tools.helm.coverage import Outputs, Template
-from lab.tools.helm.documents import Document
+from lab.tools.helm.chart_output import ChartOutput, Outputs, Template, is_excluded
 from lab.tools.helm.switches import Settings, Switches
 from lab.tools.helm.template import TemplateCall, run_templates
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
@@ -70,23 +68,20 @@ class OtherValues:
     """The trials of one chart, which has the ``defaults`` with its default values."""
 
     def __init__(self, defaults: ChartOutput, is_in_input: Callable[[str], bool] = lambda file: True) -> None:
-        self.templates = templates = defaults.templates
-        self._call = defaults.call
-        self._defaults = defaults.by_source
-        self._namespace = defaults.call.namespace
-        listed = [entry for entry in templates.by_source.values() if is_in_input(entry.location.file)]
+        self.defaults = defaults
+        listed = [entry for entry in defaults.templates.values() if is_in_input(entry.location.file)]
         self._sources = {entry.source: entry for entry in listed if entry.source not in defaults.excluded}
-        self._switches = Switches(templates.chart)
-        self._printed: dict[str, list[str]] = {source: list(texts) for source, texts in self._defaults.items()}
+        self._switches = Switches(defaults.chart)
+        self._printed: dict[str, list[str]] = {source: list(texts) for source, texts in defaults.by_source.items()}
         self._evaluated = {source: list(texts) for source, texts in self._printed.items()}
         self._readings: dict[tuple[str, str], _Reading] = {}
         self._found: dict[_Identity, tuple[Settings, ScanDiagnosis]] = {}
         self._tried: set[Settings] = set()
         self._retries: list[Settings] = []
         self._reductions = 0
-        generators = [entry for entry in templates.by_source.values() if _KEY_GENERATOR.search(entry.text)]
+        generators = [entry for entry in defaults.templates.values() if _KEY_GENERATOR.search(entry.text)]
         generators = [entry for entry in generators if "define" not in entry.text and not entry.chart.is_packed]
-        self._emptied = frozenset(entry.location for entry in generators if not self._list_pod_documents(entry))
+        self._emptied = frozenset(entry.location for entry in generators if not entry.pod_documents)
 
     def plan(self) -> list[Settings]:
         """Return what to try next: first all switches, then what the text suggests, and parts of refused sets."""
@@ -102,15 +97,15 @@ class OtherValues:
         for template in self._sources.values():
             for block in find_blocks(template.text):
                 yield self._switches.suggest(template.path, block.controls, block.value)
-            for controls in find_block_includes(self.templates.chart, template.text):
+            for controls in find_block_includes(self.defaults.chart, template.text):
                 yield self._switches.suggest(template.path, controls)
         for template in sorted(self._list_disabled(self._printed), key=lambda entry: "containers" not in entry.text):
-            for document in self._list_pod_documents(template):
+            for document in template.pod_documents:
                 yield self._switches.suggest(template.path, document.controls or ())
 
     def build_call(self, settings: Settings, *, is_search: bool = False) -> TemplateCall:
         """Return the call that renders the chart with some settings. A search generates no keys."""
-        return replace(self._call, settings=settings, emptied=self._emptied if is_search else frozenset())
+        return replace(self.defaults.call, settings=settings, emptied=self._emptied if is_search else frozenset())
 
     def record(self, settings: Settings, result: programs.ToolResult) -> None:
         """Take note of what helm has printed. Only the unchanged chart can give a finding or an error."""
@@ -130,16 +125,14 @@ class OtherValues:
 
     def _list_pod_outputs(self, result: programs.ToolResult) -> Iterator[tuple[str, str]]:
         for source, text in helm.merge_versions({(): result.output}):
-            is_new = source in self._sources and text not in self._defaults.get(source, ())
-            if is_new and self._list_pod_documents(self._sources[source]):
+            is_new = source in self._sources and text not in self.defaults.by_source.get(source, ())
+            if is_new and self._sources[source].pod_documents:
                 yield source, text
-
-    def _list_pod_documents(self, template: Template) -> list[Document]:
-        return [document for document in self.templates.split(template) if document.may_contain_pod]
 
     def _read(self, source: str, text: str) -> _Reading:
         if (source, text) in self._readings:
             return self._readings[source, text]
+        namespace = self.defaults.call.namespace
         findings = {}
         is_complete = True
         has_block = False
@@ -149,7 +142,7 @@ class OtherValues:
                 is_complete = False
             for workload in workloads:
                 has_block = has_block or "resources" in workload.spec
-                if self._namespace and get_namespace(workload.item.value) not in (None, self._namespace):
+                if namespace and get_namespace(workload.item.value) not in (None, namespace):
                     continue
                 if finding := _diagnose(workload):
                     findings[_Identity(source, finding.kind, finding.name)] = finding
@@ -157,7 +150,7 @@ class OtherValues:
         return self._readings[source, text]
 
     def _list_disabled(self, outputs: Outputs) -> list[Template]:
-        return [entry for entry in self.templates.list_disabled(outputs) if entry.source in self._sources]
+        return [entry for entry in self.defaults.list_disabled(outputs) if entry.source in self._sources]
 
     def list_unreached(self) -> set[Location]:
         """Return the templates that may contain a pod that no rendering has shown."""
@@ -214,7 +207,7 @@ class OtherValues:
             note += ", and any request then makes it affected"
             finding = mark_possible(finding, note, None)
         finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
-        finding = locate_in_chart(finding, self.templates)
+        finding = locate_in_chart(finding, self.defaults)
         if finding.sources:
             finding = replace(finding, **finding.sources[0]._asdict())
         return replace(finding, affected=None, note=self._add_advice(note))
@@ -226,8 +219,8 @@ class OtherValues:
         unreached = self.list_unreached()
         located = {line for finding in findings for line in (finding.location, *finding.sources)}
         untraced = {finding.template for finding in findings if not finding.sources}
-        manifests = {entry.location: name for name, entry in self.templates.by_source.items()}
-        for location, block, diagnosis in diagnose_chart(self.templates.chart):
+        manifests = {entry.location: name for name, entry in self.defaults.templates.items()}
+        for location, block, diagnosis in diagnose_chart(self.defaults.chart):
             # Any template may include a file that has no output of its own.
             sources = {manifests[location]} if location in manifests else set(self._sources)
             if (
@@ -246,7 +239,7 @@ class OtherValues:
         return printable(f"{note}; for a definite answer: {self._format_scan()}")
 
     def _format_scan(self) -> str:
-        chart = quote_argument(self.templates.chart.location.file)
+        chart = quote_argument(self.defaults.chart.location.file)
         return f"lab scan --helm {chart} -f VALUES.yaml"
 
 

@@ -40,7 +40,7 @@ class RenderedFindings:
         self._report.default_charts = len(charts)
         reached = self._try_other_values()
         for name, output in charts.items():
-            for folder, chart in list_unpacked_charts(name, output.templates.chart).items():
+            for folder, chart in list_unpacked_charts(name, output.chart).items():
                 self._add_unused_values(folder, chart)
         self._report.account.discard(lambda entry: entry.gap is Gap.DISABLED and (entry.file, entry.title) in reached)
 
@@ -61,7 +61,7 @@ class RenderedFindings:
             return
         for index, diagnosis in enumerate(self._report.diagnoses):
             if named := self._named.get(diagnosis.file):
-                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.output.templates)
+                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.output)
         rendered = {line for diagnosis in self._report.diagnoses if diagnosis.affected for line in diagnosis.sources}
         self._report.diagnoses = [
             entry for entry in self._report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
@@ -76,7 +76,7 @@ class RenderedFindings:
         for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.chart:
-                diagnosis = locate_in_chart(diagnosis, unit.chart.templates)
+                diagnosis = locate_in_chart(diagnosis, unit.chart)
             diagnoses.append(carryover.mark_possible_by_defaults(diagnosis, rendering, self._report.minor))
         self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
 
@@ -90,7 +90,7 @@ class RenderedFindings:
             try_all(list(trials))
             for chart, files in trials.items():
                 self._add_trial_findings(chart, files)
-        templates = {entry.location for chart in trials for entry in chart.templates.by_source.values()}
+        templates = {entry.location for chart in trials for entry in chart.defaults.templates.values()}
         unreached = {location for chart in trials for location in chart.list_unreached()}
         return {(location.name, location.member) for location in templates - unreached}
 
@@ -107,7 +107,7 @@ class RenderedFindings:
     def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
         known = [entry for entry in self._report.diagnoses if entry.file in files and entry.template]
         entries = chart.conclude(known, self._finder.exclusions)
-        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
+        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.defaults.chart)}
         kept = [entry for entry in self._report.diagnoses if _is_decided(entry) or entry.location not in replaced]
         decided = {entry.location for entry in kept if entry.line}
         self._report.diagnoses = kept

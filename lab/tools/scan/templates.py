@@ -9,16 +9,18 @@ import functools
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from lab.manifest.read import SourceText
 from lab.tools.helm.actions import ACTION, ELSE, INDENT, get_keyword, is_silent, join_actions, update_controls
 from lab.tools.helm.chart import Chart, Location
-from lab.tools.helm.coverage import ChartTemplates
 from lab.tools.scan.advice import REMOVE_BLOCK, TEMPLATE_NON_FIXES
 from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, SourceLine
 from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
 from lab.tools.scan.facts import EMPTY_BLOCK
+
+if TYPE_CHECKING:
+    from lab.tools.helm.chart_output import ChartOutput
 
 _KEY = re.compile(r"(\s*)((?:\{\{[^{}]*\}\})*)[\"']?resources[\"']?:\s*(.*)")
 _CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:")
@@ -80,27 +82,27 @@ def diagnose_chart(chart: Chart) -> Iterator[tuple[Location, Block, ScanDiagnosi
                 yield location, block, _diagnose_block(block, _locate(block.position, location))
 
 
-def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
+def locate_in_chart(finding: ScanDiagnosis, output: ChartOutput) -> ScanDiagnosis:
     """Add the blocks of the documents that a rendered finding may come from, or else those that they may include."""
-    template = templates.by_source.get(finding.template)
+    template = output.templates.get(finding.template)
     if template is None or finding.reason != EMPTY_BLOCK:
         return finding
-    documents = templates.split(template)
+    documents = template.documents
     origins = [entry for entry in documents if entry.may_render(finding.kind or "", finding.name or "")] or documents
     blocks = [block for block in find_blocks(template.text) if any(entry.has_line(block.position) for entry in origins)]
     sources = [_locate(block.position, template.location) for block in blocks]
     text = "\n".join(line for entry in origins for line in entry.lines)
-    return replace(finding, sources=tuple(sources or _locate_included(text, templates)))
+    return replace(finding, sources=tuple(sources or _locate_included(text, output)))
 
 
-def _locate_included(text: str, templates: ChartTemplates) -> list[SourceLine]:
+def _locate_included(text: str, output: ChartOutput) -> list[SourceLine]:
     """Return the blocks in the named templates that a text leads to. With a computed name, that may be any file."""
-    definitions = _read_definitions(templates.chart)
+    definitions = _read_definitions(output.chart)
     names: set[str] = set()
     while found := {name for name in definitions if name in text} - names:
         names |= found
         text += "".join(definitions[name].body for name in found)
-    blocks = list(diagnose_chart(templates.chart))
+    blocks = list(diagnose_chart(output.chart))
     named = [entry.location for _, block, entry in blocks if any(name in str(block.controls) for name in names)]
     lines = text.split("\n")
     for number, line in enumerate(lines):
@@ -112,7 +114,7 @@ def _locate_included(text: str, templates: ChartTemplates) -> list[SourceLine]:
         named += [place for place, key_indent in keys if _is_in_pod_spec(lines, number, added + key_indent or margin)]
     if named or not _COMPUTED_NAME.search(text):
         return named
-    manifests = {entry.location for entry in templates.by_source.values()}
+    manifests = {entry.location for entry in output.templates.values()}
     return [entry.location for location, _, entry in blocks if location not in manifests]
 
 

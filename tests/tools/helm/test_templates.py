@@ -6,9 +6,11 @@ from hypothesis import strategies as st
 
 from lab.tools.helm.actions import join_actions
 from lab.tools.helm.chart import Chart, Location
-from lab.tools.helm.coverage import ChartTemplates
+from lab.tools.helm.chart_output import ChartOutput
 from lab.tools.helm.switches import Switches
+from lab.tools.helm.template import TemplateCall
 from lab.tools.scan.templates import diagnose_chart
+from lab.tools.unjudged.exclusions import Exclusions
 from tests.helpers.selection import scale_examples
 
 VALUES = b"{up: true, down: false, mode: web, list: [], a: {b.c: false}, r: {limits: {cpu: 1}}}"
@@ -29,7 +31,8 @@ PIECES = [
 
 def open_chart(**templates):
     members = {f"templates/{name}": text.encode() for name, text in templates.items()}
-    return ChartTemplates(Chart(Location("a.tgz", "a"), members))
+    chart = Chart(Location("a.tgz", "a"), members)
+    return ChartOutput(chart, TemplateCall(chart=chart), (), Exclusions())
 
 
 @pytest.mark.parametrize(
