@@ -1,6 +1,7 @@
 """Recognize text and objects that describe only part of a pod, or from which a tool or controller creates pods."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +44,18 @@ _TEST = re.compile(
     r"|Tests?\.(?:java|kt|cs)$|\.(?:bats|snap)$"
 )
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
+
+
+def walk_mappings(value: Any) -> Iterator[Object]:
+    """Yield every mapping in a value, at any depth."""
+    pending = [value]
+    while pending:
+        node = pending.pop()
+        if isinstance(node, dict):
+            yield node
+            pending += node.values()
+        elif isinstance(node, list):
+            pending += node
 
 
 def has_sign_of_pods(text: str) -> bool:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any
 
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import Object, get_mapping
+from lab.tools.fragments import walk_mappings
 from lab.tools.gitops.repositories import Repositories
 from lab.tools.reader.parts import ObjectPart
 from lab.tools.unjudged.gaps import Gap, Unjudged
@@ -33,7 +33,5 @@ def list_gaps(parts: Sequence[ObjectPart], paths: Sequence[str]) -> Iterator[Unj
                 yield replace(part.leave_unjudged(Gap.GIT_SOURCE), noun="source")
 
 
-def _names_chart(node: Any) -> bool:
-    if isinstance(node, dict):
-        return ("repoURL" in node and "chart" in node) or any(map(_names_chart, node.values()))
-    return isinstance(node, list) and any(map(_names_chart, node))
+def _names_chart(spec: Object) -> bool:
+    return any("repoURL" in node and "chart" in node for node in walk_mappings(spec))

@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Any
 
 from lab.manifest.workloads import Object, get_mapping
+from lab.tools.fragments import walk_mappings
 
 
 def _split(names: str) -> frozenset[str]:
@@ -76,8 +77,6 @@ def find_in_application(spec: Object, kind: object) -> frozenset[str]:
     return keys | {"generators"} if _has_template(spec.get("generators")) else keys
 
 
-def _has_template(node: Any) -> bool:
+def _has_template(generators: Any) -> bool:
     """Return whether a generator has a template, which Argo CD merges with that of the ApplicationSet."""
-    if isinstance(node, dict):
-        return bool(get_mapping(node, "template").get("spec")) or any(map(_has_template, node.values()))
-    return isinstance(node, list) and any(map(_has_template, node))
+    return any(get_mapping(node, "template").get("spec") for node in walk_mappings(generators))

@@ -13,10 +13,11 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace, is_built_in
+from lab.tools.fragments import walk_mappings
 from lab.tools.gitops import neutral_keys
 from lab.tools.kustomize.references import References
 from lab.tools.unjudged.gaps import Gap
@@ -140,21 +141,16 @@ def _list_sources(obj: Object) -> Iterator[GitSource]:
     shared = neutral_keys.find_in_application(spec, obj.get("kind")) if is_argo else frozenset()
     has_repository = False
     # Flux deploys the root of the repository by default.
-    pending: list[Any] = [{"path": ".", **spec} if obj.get("kind") == "Kustomization" else spec]
-    while pending:
-        node = pending.pop()
-        if isinstance(node, list):
-            pending += node
-        elif isinstance(node, dict):
-            if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
-                has_repository = True
-                settings = shared | neutral_keys.find_in_source(node)
-                components = _list_components(get_mapping(node, "kustomize"))
-                yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings, components)
-            elif "path" in node and "sourceRef" in node:
-                settings = neutral_keys.find_others(node, neutral_keys.FLUX_KUSTOMIZATION)
-                yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings, _list_components(node))
-            pending += node.values()
+    root = {"path": ".", **spec} if obj.get("kind") == "Kustomization" else spec
+    for node in walk_mappings(root):
+        if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
+            has_repository = True
+            settings = shared | neutral_keys.find_in_source(node)
+            components = _list_components(get_mapping(node, "kustomize"))
+            yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings, components)
+        elif "path" in node and "sourceRef" in node:
+            settings = neutral_keys.find_others(node, neutral_keys.FLUX_KUSTOMIZATION)
+            yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings, _list_components(node))
     if "templatePatch" in shared and not has_repository:
         yield GitSource(".", settings=shared)
 

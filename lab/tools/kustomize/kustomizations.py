@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from lab.core.texts import read_if_possible
 from lab.manifest.read import Item, format_argument, identify_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.tools.fragments import walk_mappings
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 REMOTE_BASE = re.compile(
@@ -357,16 +358,7 @@ def _is_deciding(patch: Any) -> bool:
     if isinstance(patch, dict) and "op" in patch:
         paths = [str(patch[key]) for key in ("path", "from") if key in patch]
         return any(_is_deciding_path(path.split("/")) for path in paths)
-    pending = [patch]
-    while pending:
-        node = pending.pop()
-        if isinstance(node, dict):
-            if node.keys() & (_DECIDING | _CONTAINERS):
-                return True
-            pending += node.values()
-        elif isinstance(node, list):
-            pending += node
-    return False
+    return any(node.keys() & (_DECIDING | _CONTAINERS) for node in walk_mappings(patch))
 
 
 def _is_deciding_path(steps: list[str]) -> bool:

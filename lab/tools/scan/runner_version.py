@@ -12,6 +12,7 @@ import yaml
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.workloads import list_mappings
 from lab.manifest.yaml_values import load_limited
+from lab.tools.fragments import walk_mappings
 
 _IMAGE = re.compile(r"gitlab-runner:(?:[^\s\"']*?v)?(\d+\.\d+\.\d+)", re.ASCII)
 """Without a `v`, a version must start the tag: in `alpine3.21.0` it is not the runner's."""
@@ -64,7 +65,7 @@ def read_chart_versions(file: str) -> set[str]:
 
 
 def _search_images(value: Any) -> Iterator[str]:
-    for node in _walk_mappings(value):
+    for node in walk_mappings(value):
         image = node.get("image")
         if isinstance(image, dict):
             default = "gitlab-runner" if "runners" in node else ""
@@ -76,7 +77,7 @@ def _search_images(value: Any) -> Iterator[str]:
 
 def _search_charts(value: Any) -> Iterator[str]:
     """Yield versions from the chart references of Flux, Argo CD, Helmfile and Kustomize."""
-    for node in _walk_mappings(value):
+    for node in walk_mappings(value):
         names = [str(node.get(key)).split("/")[-1] for key in ("chart", "name")]
         if "gitlab-runner" not in names:
             continue
@@ -84,13 +85,3 @@ def _search_charts(value: Any) -> Iterator[str]:
         version = convert_chart_version(str(chart_version))
         if version is not None:
             yield version
-
-
-def _walk_mappings(value: Any) -> Iterator[Mapping[str, Any]]:
-    if isinstance(value, dict):
-        yield value
-        for child in value.values():
-            yield from _walk_mappings(child)
-    elif isinstance(value, list):
-        for child in value:
-            yield from _walk_mappings(child)
