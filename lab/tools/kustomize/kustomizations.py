@@ -5,13 +5,11 @@ Nothing is built here: wherever a build could change an answer, the answer names
 
 from __future__ import annotations
 
-import functools
 import os
 import re
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from lab.core.texts import read_if_possible
@@ -51,27 +49,86 @@ class Inclusion(NamedTuple):
     patches: frozenset[PatchTarget] = frozenset()
 
 
-@dataclass
 class Kustomization:
     """A kustomization. ``parts`` are its own file, its patches and the other files that only make sense with it."""
 
-    namespace: str | None = None
-    resources: list[str] = field(default_factory=list)
-    components: list[str] = field(default_factory=list)
-    parts: set[str] = field(default_factory=set)
-    patches: set[PatchTarget] = field(default_factory=set)
-    """The targets of the patches that may change resources."""
-    flags: set[str] = field(default_factory=set)
-    """The flags of ``kubectl kustomize`` without which the build fails."""
-    has_generators: bool = False
-    is_component: bool = False
+    def __init__(self, folder: str, file: str, value: Object) -> None:
+        self._folder = folder
+        self._value = value
+        self.namespace = str(value["namespace"]) if value.get("namespace") else None
+        self.is_component = value.get("kind") == "Component"
+        self.parts = {os.path.realpath(file)}
+        self.patches: set[PatchTarget] = set()
+        """The targets of the patches that may change resources."""
+        self.flags: set[str] = set()
+        """The flags of ``kubectl kustomize`` without which the build fails."""
+        self.has_generators = False
+        self.resources = self._resolve_list("resources") + self._resolve_list("bases")
+        self.components = self._resolve_list("components")
+        for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
+            for patch in _get_list(value, key):
+                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
+        for source in list_mappings(value, "replacements"):
+            replacements = self._expand(source["path"]) if "path" in source else [source]
+            self.patches.update(_find_replaced(replacements))
+        for obj in self._expand_list("transformers"):
+            if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
+                self.patches.add(PatchTarget())
+        self._add_generators()
+
+    def _add_patch(self, patch: Object) -> None:
+        for obj in self._expand(patch.get("path") or patch.get("patch")):
+            if _is_deciding(obj):
+                default_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
+                self.patches.add(_read_target(get_mapping(patch, "target") or default_target))
+
+    def _add_generators(self) -> None:
+        charts = list_mappings(self._value, "helmCharts")
+        charts += list_mappings(self._value, "helmChartInflationGenerator")
+        for chart in charts:
+            if "valuesFile" in chart:
+                self.parts.add(self._resolve(chart["valuesFile"]))
+        generators = self._expand_list("generators")
+        if charts or any(obj.get("kind") == "HelmChartInflationGenerator" for obj in generators):
+            self.flags.add("--enable-helm")
+        if any(obj.get("apiVersion") != "builtin" for obj in generators):
+            self.flags.add("--enable-alpha-plugins")
+        self.has_generators = bool(charts or generators)
+
+    def _resolve_list(self, key: str) -> list[str]:
+        return [self._resolve(path) for path in _get_list(self._value, key)]
+
+    def _resolve(self, path: object) -> str:
+        name = str(path).replace("\0", "")
+        resolved = os.path.realpath(os.path.join(self._folder, name))
+        is_inside = resolved.startswith(os.path.join(self._folder, ""))
+        if os.path.isfile(resolved) and not is_inside:
+            self.flags.add("--load-restrictor=LoadRestrictionsNone")
+        return resolved
+
+    def _expand_list(self, key: str) -> list[Object]:
+        objects = []
+        for source in _get_list(self._value, key):
+            objects += self._expand(source)
+        return objects
+
+    def _expand(self, source: object) -> list[Object]:
+        """Return the objects of a file name or of inline YAML. An unreadable one may change anything."""
+        path = self._resolve(source)
+        if os.path.isfile(path):
+            self.parts.add(path)
+            objects = _parse_objects(read_if_possible(path))
+        else:
+            objects = _parse_objects(str(source))
+        return objects or [{"$patch": None}]
 
 
 class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
     def __init__(self, files: Iterable[str] = ()) -> None:
-        self._create_caches()
+        self._loaded: dict[str, Kustomization | None] = {}
+        self._owners: dict[str, str | None] = {}
         self._parts: dict[str, dict[str, str]] = {}
         self._inclusions: dict[object, dict[Inclusion, None]] = defaultdict(dict)
         self._roots: dict[str, dict[str, None]] = defaultdict(dict)
@@ -94,18 +151,10 @@ class Kustomizations:
             if os.path.realpath(folder) not in self._roots:
                 self._add_root(folder)
 
-    def _create_caches(self) -> None:
-        self.load = functools.cache(_load)
-        self.find_owner = functools.lru_cache(1)(self._find_owner)
-        self._make_absolute = functools.cache(os.path.abspath)
-
-    def __getstate__(self) -> dict[str, Any]:
-        """Return all but the caches, which cannot be sent to the process of a remote node."""
-        return {name: value for name, value in vars(self).items() if not hasattr(value, "cache_clear")}
-
-    def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update(state)
-        self._create_caches()
+    def _load(self, folder: str) -> Kustomization | None:
+        if folder not in self._loaded:
+            self._loaded[folder] = _read_kustomization(folder)
+        return self._loaded[folder]
 
     def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
         """Return the kustomizations among some files, by directory."""
@@ -114,7 +163,7 @@ class Kustomizations:
             if os.path.basename(file) not in NAMES:
                 continue
             folder = os.path.dirname(os.path.normpath(file)) or "."
-            if entry := self.load(os.path.realpath(folder)):
+            if entry := self._load(os.path.realpath(folder)):
                 loaded[folder] = entry
         return loaded
 
@@ -150,7 +199,7 @@ class Kustomizations:
 
     def is_overlay(self, folder: str) -> bool:
         """Return whether a kustomization does more than list manifests, so that it may be deployed by itself."""
-        entry = self.load(os.path.realpath(folder))
+        entry = self._load(os.path.realpath(folder))
         if entry is None:
             return False
         return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
@@ -166,7 +215,7 @@ class Kustomizations:
 
     def is_component(self, folder: str) -> bool:
         """Return whether a directory has a Component, which cannot be built alone."""
-        entry = self.load(os.path.realpath(folder))
+        entry = self._load(os.path.realpath(folder))
         return entry is not None and entry.is_component
 
     def replace_roots(self, roots: Collection[str], outputs: Mapping[str, str]) -> None:
@@ -175,20 +224,18 @@ class Kustomizations:
         for key, inclusions in self._inclusions.items():
             self._inclusions[key] = {inclusion: None for inclusion in inclusions if inclusion.root not in roots}
 
-    def _find_owner(self, file: str) -> str | None:
+    def find_owner(self, file: str) -> str | None:
         """Return the directory of the kustomization that a file is a part of, even if that is not in the input."""
-        parts = self._list_parts(self._make_absolute(os.path.dirname(file)))
-        if not parts:
-            return None
-        folder = parts.get(os.path.realpath(file))
-        if folder is None or os.path.isabs(file):
-            return folder
-        return os.path.relpath(folder)
+        if file not in self._owners:
+            parts = self._list_parts(os.path.abspath(os.path.dirname(file)))
+            folder = parts.get(os.path.realpath(file)) if parts else None
+            self._owners[file] = folder if folder is None or os.path.isabs(file) else os.path.relpath(folder)
+        return self._owners[file]
 
     def _list_parts(self, folder: str) -> dict[str, str]:
         if folder not in self._parts:
             parent = os.path.dirname(folder)
-            entry = self.load(os.path.realpath(folder))
+            entry = self._load(os.path.realpath(folder))
             inherited = {} if parent == folder else self._list_parts(parent)
             local_parts = dict.fromkeys(entry.parts, folder) if entry else {}
             self._parts[folder] = inherited | local_parts
@@ -242,7 +289,7 @@ class Kustomizations:
         pending = [folder]
         while pending:
             path = pending.pop()
-            if path not in members and (entry := self.load(path)):
+            if path not in members and (entry := self._load(path)):
                 members[path] = entry
                 pending += entry.components
         return members
@@ -266,7 +313,7 @@ def find_file_name(folder: str) -> str | None:
     return None
 
 
-def _load(folder: str) -> Kustomization | None:
+def _read_kustomization(folder: str) -> Kustomization | None:
     name = find_file_name(folder)
     if name is None:
         return None
@@ -275,82 +322,7 @@ def _load(folder: str) -> Kustomization | None:
     # Flux has an unrelated kind of the same name.
     if not objects or "fluxcd.io" in str(objects[0].get("apiVersion")):
         return None
-    return _Loader(folder, file, objects[0]).load()
-
-
-class _Loader:
-    """Builds a Kustomization from the object in its file."""
-
-    def __init__(self, folder: str, file: str, value: Object) -> None:
-        self._folder = folder
-        self._file = os.path.realpath(file)
-        self._value = value
-        self._entry = Kustomization(
-            namespace=str(value["namespace"]) if value.get("namespace") else None,
-            parts={self._file},
-            is_component=value.get("kind") == "Component",
-        )
-
-    def load(self) -> Kustomization:
-        self._entry.resources = self._resolve_list("resources") + self._resolve_list("bases")
-        self._entry.components = self._resolve_list("components")
-        for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
-            for patch in _get_list(self._value, key):
-                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
-        for source in list_mappings(self._value, "replacements"):
-            replacements = self._expand(source["path"]) if "path" in source else [source]
-            self._entry.patches.update(_find_replaced(replacements))
-        for obj in self._expand_list("transformers"):
-            if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
-                self._entry.patches.add(PatchTarget())
-        self._add_generators()
-        return self._entry
-
-    def _add_patch(self, patch: Object) -> None:
-        for obj in self._expand(patch.get("path") or patch.get("patch")):
-            if _is_deciding(obj):
-                default_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
-                self._entry.patches.add(_read_target(get_mapping(patch, "target") or default_target))
-
-    def _add_generators(self) -> None:
-        charts = list_mappings(self._value, "helmCharts")
-        charts += list_mappings(self._value, "helmChartInflationGenerator")
-        for chart in charts:
-            if "valuesFile" in chart:
-                self._entry.parts.add(self._resolve(chart["valuesFile"]))
-        generators = self._expand_list("generators")
-        if charts or any(obj.get("kind") == "HelmChartInflationGenerator" for obj in generators):
-            self._entry.flags.add("--enable-helm")
-        if any(obj.get("apiVersion") != "builtin" for obj in generators):
-            self._entry.flags.add("--enable-alpha-plugins")
-        self._entry.has_generators = bool(charts or generators)
-
-    def _resolve_list(self, key: str) -> list[str]:
-        return [self._resolve(path) for path in _get_list(self._value, key)]
-
-    def _resolve(self, path: object) -> str:
-        name = str(path).replace("\0", "")
-        resolved = os.path.realpath(os.path.join(self._folder, name))
-        is_inside = resolved.startswith(os.path.join(self._folder, ""))
-        if os.path.isfile(resolved) and not is_inside:
-            self._entry.flags.add("--load-restrictor=LoadRestrictionsNone")
-        return resolved
-
-    def _expand_list(self, key: str) -> list[Object]:
-        objects = []
-        for source in _get_list(self._value, key):
-            objects += self._expand(source)
-        return objects
-
-    def _expand(self, source: object) -> list[Object]:
-        """Return the objects of a file name or of inline YAML. An unreadable one may change anything."""
-        path = self._resolve(source)
-        if os.path.isfile(path):
-            self._entry.parts.add(path)
-            objects = _parse_objects(read_if_possible(path))
-        else:
-            objects = _parse_objects(str(source))
-        return objects or [{"$patch": None}]
+    return Kustomization(folder, file, objects[0])
 
 
 def _is_deciding(patch: Any) -> bool:
