@@ -56,38 +56,33 @@ class Placement(NamedTuple):
     warnings: tuple[ScopeWarning, ...] = ()
 
 
-class CandidateRange(NamedTuple):
-    """A LimitRange that would reach a pod if both were applied to one namespace, and its own namespace."""
+class Member(NamedTuple):
+    """An object as a ``unit`` deploys it, and the namespace that it has there."""
 
-    obj: ContextObject
-    namespace: str | None
-
-
-Candidates = dict[str, CandidateRange]
-"""The candidates of one group of files, by the keys of their objects. All pods near them share it."""
-
-
-class _Member(NamedTuple):
     obj: ContextObject
     unit: str
     namespace: str | None
 
 
+Candidates = dict[str, Member]
+"""The candidates of one group of files, by the keys of their objects. All pods near them share it."""
+
+
 class _Definitions:
     """The loose objects of one kind and name. A namespace can hold only one of them."""
 
-    def __init__(self, first: _Member) -> None:
+    def __init__(self, first: Member) -> None:
         self.have_conflict = False
         self._last = first
-        self._by_folder: dict[str, _Member] = {}
+        self._by_folder: dict[str, Member] = {}
 
-    def add(self, member: _Member) -> None:
+    def add(self, member: Member) -> None:
         if member.obj.get("spec") != self._last.obj.get("spec"):
             self.have_conflict = True
         self._last = member
         self._by_folder[os.path.dirname(member.unit)] = member
 
-    def select(self, folder: str) -> _Member:
+    def select(self, folder: str) -> Member:
         """Return the last one in a directory, or else the last of all, which kubectl would leave in place."""
         return self._by_folder.get(folder, self._last)
 
@@ -111,9 +106,9 @@ class Scopes:
         self.origins = Origins(paths)
         self._keys = ObjectKeys()
         self.objects: list[ContextObject] = []
-        self._by_unit: dict[str, list[_Member]] = defaultdict(list)
-        self._by_namespace: dict[str | None, list[_Member]] = defaultdict(list)
-        self._by_name: list[_Member] = []
+        self._by_unit: dict[str, list[Member]] = defaultdict(list)
+        self._by_namespace: dict[str | None, list[Member]] = defaultdict(list)
+        self._by_name: list[Member] = []
         """The objects that pods refer to by name."""
         self._loose: dict[tuple[str, bool], _Definitions] = {}
         """The loose objects in the default namespace, by kind and name and by whether a chart has them."""
@@ -148,10 +143,10 @@ class Scopes:
             if has_pods:
                 self._pod_namespaces[inclusion.root][namespace] = None
             if is_kept:
-                self._add_member(_Member(self.objects[-1], inclusion.root, namespace or None))
+                self._add_member(Member(self.objects[-1], inclusion.root, namespace or None))
         return is_kept
 
-    def _add_member(self, member: _Member) -> None:
+    def _add_member(self, member: Member) -> None:
         obj = member.obj
         if obj["kind"] in (*CLUSTER_KINDS, *PROGRAM_KINDS, ACCOUNT):
             self._by_name.append(member)
@@ -164,7 +159,7 @@ class Scopes:
             key = _identify(obj), is_helm_output(member.unit)
             self._loose.setdefault(key, _Definitions(member)).add(member)
 
-    def _add_candidate(self, member: _Member) -> None:
+    def _add_candidate(self, member: Member) -> None:
         """Record a LimitRange that ``-n`` can bring together with pods of other units."""
         group = self.origins.find_group(member.obj.file)
         if group is None or member.obj["kind"] != "LimitRange":
@@ -175,7 +170,7 @@ class Scopes:
             sort = "loose"
         else:
             return
-        self._candidates[group, sort][member.obj.key] = CandidateRange(member.obj, member.namespace)
+        self._candidates[group, sort][member.obj.key] = member
 
     def _should_keep(self, obj: Object, kind: str | None) -> bool:
         if kind == "Namespace":
@@ -271,8 +266,8 @@ class Scopes:
         return (*objects, *self._select_named(unit, assumed, rivals)), warnings
 
     def _select_loose(
-        self, file: str, unit: str, members: Sequence[_Member], warnings: list[ScopeWarning]
-    ) -> list[_Member]:
+        self, file: str, unit: str, members: Sequence[Member], warnings: list[ScopeWarning]
+    ) -> list[Member]:
         """Return one loose object of each kind and name that ``members`` lack. Warn if the choice matters."""
         taken = {_identify(member.obj): member for member in members}
         folder = os.path.dirname(file)
@@ -292,7 +287,7 @@ class Scopes:
                 warnings.append(ScopeWarning.about(obj, text))
         return selected
 
-    def _is_alternative(self, member: _Member, unit: str) -> bool:
+    def _is_alternative(self, member: Member, unit: str) -> bool:
         """Return whether an object is of another chart of ``--helm`` that may be a variant of the pod's own.
 
         A chart without pods is no such variant, so its objects reach the namespace that they name.
@@ -387,7 +382,7 @@ def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: 
     return False
 
 
-def _iter_unreached(groups: Iterable[Candidates], reached: set[str]) -> Iterator[CandidateRange]:
+def _iter_unreached(groups: Iterable[Candidates], reached: set[str]) -> Iterator[Member]:
     for group in groups:
         for key, candidate in group.items():
             if key not in reached:
@@ -408,7 +403,7 @@ def _identify(obj: ContextObject) -> str:
     return obj.title if obj.name else obj.key
 
 
-def _is_kustomized(member: _Member) -> bool:
+def _is_kustomized(member: Member) -> bool:
     return member.unit != member.obj.file
 
 

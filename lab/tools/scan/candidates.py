@@ -12,7 +12,7 @@ from lab.core.texts import printable
 from lab.manifest.workloads import ContextObject, Workload
 from lab.rules.defaults import COMPUTE, read_limit_range_defaults, read_pod
 from lab.rules.qos import Behaviour, classify
-from lab.tools.pods.scope import CandidateRange, Candidates, Scopes, cite, format_flag
+from lab.tools.pods.scope import Candidates, Member, Scopes, cite, format_flag
 from lab.tools.scan.diagnosis import ScanDiagnosis, diagnose
 
 MAX_DISTINCT = 10
@@ -34,7 +34,7 @@ class Trials:
 
     def __init__(self, scopes: Scopes) -> None:
         self._scopes = scopes
-        self._distinct: dict[object, list[CandidateRange]] = {}
+        self._distinct: dict[object, list[Member]] = {}
         self._wrong: dict[object, bool] = {}
 
     def select(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
@@ -92,9 +92,9 @@ def _has_wrong_class(workload: Workload) -> bool:
         return False
 
 
-def _select_distinct(group: Candidates) -> list[CandidateRange]:
+def _select_distinct(group: Candidates) -> list[Member]:
     """Return the first candidate for each set of defaults that can change a class."""
-    distinct: dict[object, CandidateRange] = {}
+    distinct: dict[object, Member] = {}
     for candidate in group.values():
         readable = _make_readable(candidate.obj)
         defaults = read_limit_range_defaults(readable)
