@@ -6,7 +6,6 @@ import os
 import re
 import shlex
 from collections.abc import Sequence
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,10 +26,11 @@ class Exclusions:
         self._used: set[int] = set()
         for pattern in patterns:
             _check(pattern)
+        self._spec = _compile(patterns) if patterns else None
 
     def exclude(self, path: str, *, is_directory: bool = False) -> bool:
         """Return whether a path is excluded, and if so record it."""
-        if not self._patterns or path == "-":
+        if self._spec is None or path == "-":
             return False
         absolute = Path(os.path.abspath(path))
         names = [absolute.relative_to(base).as_posix() for base in self._bases if base in absolute.parents]
@@ -49,10 +49,6 @@ class Exclusions:
     def list_unused(self) -> list[str]:
         """Return the patterns that have decided nothing."""
         return [pattern for index, pattern in enumerate(self._patterns) if index not in self._used]
-
-    @cached_property
-    def _spec(self) -> GitIgnoreSpec:
-        return _compile(self._patterns)
 
 
 def format_exclusion(file: str) -> str:
