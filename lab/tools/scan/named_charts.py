@@ -12,7 +12,8 @@ from pathlib import Path
 from lab.core.model import UsageError
 from lab.core.signals import scratch_directory
 from lab.manifest.read import format_argument
-from lab.tools.external.programs import Access, Fault, ToolResult, run_all
+from lab.tools.external import programs
+from lab.tools.external.programs import Access, Fault, ToolResult
 from lab.tools.helm import versions as helm
 from lab.tools.helm.chart import Chart, Location
 from lab.tools.helm.chart_output import ChartOutput
@@ -83,6 +84,7 @@ class NamedChart:
 def _pull(chart: str) -> bytes:
     """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
     with scratch_directory("lab-chart-") as folder:
-        [result] = run_all([["helm", "pull", f"--destination={folder}", "--", chart]], access=Access.EVERYTHING)
+        command = ["helm", "pull", f"--destination={folder}", "--", chart]
+        [result] = programs.run_all([command], access=Access.EVERYTHING)
         archives = list(Path(folder).iterdir())
         return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""
