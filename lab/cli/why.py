@@ -110,12 +110,14 @@ def why(
         selection = select_from_files(files, name, minors or CHECKED_MINORS)
         printing.warn_about_unused_patterns(exclusions)
     minors = minors or selection.minors or CHECKED_MINORS
-    explainer = Explainer(minors, memory or selection.node_memory)
     report = None
     if selection.pod:
         from lab.cli.why_live import inspect_named_pod
 
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
+        if report.node and not memory:
+            memory = report.node.memory_bytes
+    explainer = Explainer(minors, memory)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
         printing.show_problems(selection.finder.account.problems, details=details)

@@ -26,13 +26,12 @@ MAX_TRIED = 3
 
 @dataclass
 class PodSelection:
-    """The selected pods. A cluster provides its version, and ``pod`` and its node's memory if one pod is named."""
+    """The selected pods. A cluster provides its version, and ``pod`` if one pod is named."""
 
     finder: PodFinder = field(default_factory=PodFinder)
     records: list[PodRecord] = field(default_factory=list)
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
-    node_memory: int | None = None
     kubectl_flags: Sequence[str] = ()
 
     def is_named_pod(self, record: PodRecord) -> bool:
@@ -162,10 +161,6 @@ def select_from_cluster(
     records = _place(finder, _mark_workloads(selection.records))
     selection.records = _add_try_commands(records, {}, cluster.flags)
     selection.pod = _select_only_pod(named)
-    if selection.pod and (node := selection.pod.spec.get("nodeName")):
-        # The report on the pod names a missing permission.
-        with suppress(KubectlError):
-            selection.node_memory = cluster.get_node(node).memory_bytes
     return selection
 
 
