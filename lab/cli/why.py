@@ -117,7 +117,7 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
         if report.node and not memory:
             memory = report.node.memory_bytes
-    explainer = Explainer(minors, memory)
+    explainer = Explainer(minors, memory, selection.workloads_per_file, selection.kubectl_flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
         printing.show_problems(selection.finder.account.problems, details=details)

@@ -1,6 +1,8 @@
 """Say what a pod's incidents mean, as far as its status decides it, and what to do next."""
 
 import math
+import os
+import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -27,6 +29,8 @@ LABELS = {
     IncidentKind.NOT_READY: "Not ready",
     IncidentKind.RESTART: "Restarted",
 }
+MAX_TRIED = 3
+"""`lab try` runs all pods of a file. For a longer list, the suggested command fetches one pod from the cluster."""
 _EPHEMERAL = "ephemeral container"
 _SIGKILL_CAUSE = (
     "The status does not name the cause. It may be an OOM kill, which containerd sometimes reports as Error, or a "
@@ -106,8 +110,21 @@ def _diagnose_group(record: PodRecord, group: Sequence[Incident], explainer: Exp
     if role == _EPHEMERAL:
         return Diagnosis(incident=incident, summary=summary, cause=cause, limits=limits)
     purpose = "To find a limit that it survives:" if "--find-limit" in flags else "To measure its peak:"
-    command = f"{incident.try_command} {flags}"
+    command = f"{_format_try_command(record, incident.pod, explainer)} {flags}"
     return Diagnosis(incident=incident, summary=summary, cause=cause, purpose=purpose, command=command, limits=limits)
+
+
+def _format_try_command(record: PodRecord, pod: str, explainer: Explainer) -> str:
+    """Return the `lab try` command that reads one of a record's pods."""
+    workloads_in_file = explainer.workloads_per_file.get(record.file, 0)
+    if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
+        path = f"./{record.file}" if record.file.startswith("-") else record.file
+        return f"lab try {shlex.quote(path)}"
+    args = ["kubectl", *explainer.kubectl_flags, "get", "pod", pod]
+    if record.namespace:
+        args += ["-n", record.namespace]
+    args += ["-o", "yaml"]
+    return f"{shlex.join(args)} | lab try -"
 
 
 def _find_role(spec: Object, container: str | None) -> str:

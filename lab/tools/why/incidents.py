@@ -79,8 +79,6 @@ class Incident(NamedTuple):
     """The evidence that the node was short of memory at that time."""
     scarce_resource: str = ""
     """What the node was low on when the kubelet evicted the pod, such as ``memory``."""
-    try_command: str = ""
-    """The `lab try` command that reads this pod."""
 
 
 def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:

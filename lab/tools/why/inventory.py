@@ -3,7 +3,7 @@
 import functools
 import json
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -96,10 +96,12 @@ class PodRecord(NamedTuple):
 
 
 class Explainer(NamedTuple):
-    """Explains records for some versions and a node size."""
+    """Explains records for some versions and a node size. The other fields say where `lab try` can read a pod."""
 
     minors: Sequence[int]
     node_memory: int | None
+    workloads_per_file: Mapping[str, int] = {}
+    kubectl_flags: Sequence[str] = ()
 
     def explain(self, record: PodRecord, *, brief: bool = False) -> Explanation:
         """Compute the explanation of a record."""

@@ -1,6 +1,5 @@
 """Select the pods to explain from files or from a cluster."""
 
-import os
 import re
 import shlex
 from collections import Counter
@@ -20,9 +19,6 @@ from lab.tools.why.computing import FINISHED
 from lab.tools.why.incidents import Incident, is_eviction_or_oom_kill
 from lab.tools.why.inventory import PodRecord, is_named, make_record
 
-MAX_TRIED = 3
-"""`lab try` runs all pods of a file. For a longer list, the suggested command fetches one pod from the cluster."""
-
 
 @dataclass
 class PodSelection:
@@ -33,6 +29,7 @@ class PodSelection:
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
     kubectl_flags: Sequence[str] = ()
+    workloads_per_file: Mapping[str, int] = field(default_factory=dict)
 
     def is_named_pod(self, record: PodRecord) -> bool:
         """Return whether a record is that of ``pod``."""
@@ -46,7 +43,7 @@ class PodSelection:
             if self.is_named_pod(record):
                 incidents = tuple(update(record.incidents))
                 self.records[index] = record._replace(incidents=incidents)
-        self.records = _add_try_commands(_mark_workloads(self.records), {}, self.kubectl_flags)
+        self.records = _mark_workloads(self.records)
 
 
 def select_from_files(selection: InputSelection, name: str | None, minors: Sequence[int]) -> PodSelection:
@@ -58,12 +55,11 @@ def select_from_files(selection: InputSelection, name: str | None, minors: Seque
     if name:
         records = [record for record in records if record.has_name(name)]
     records = _place(finder, records)
-    records = _add_try_commands(records, workloads_per_file, ())
     args = ["lab", "try", *map(format_argument, selection.listing.paths)]
     if selection.namespace:
         args += ["-n", selection.namespace]
     finder.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
-    return PodSelection(finder, records)
+    return PodSelection(finder, records, workloads_per_file=workloads_per_file)
 
 
 def _place(finder: PodFinder, records: Iterable[PodRecord]) -> list[PodRecord]:
@@ -111,32 +107,6 @@ def _list_controllers(pod: PodRecord) -> Iterator[Title]:
         yield Title("CronJob", match[1])
 
 
-def _add_try_commands(
-    records: Iterable[PodRecord], workloads_per_file: Mapping[str, int], kubectl_flags: Sequence[str]
-) -> list[PodRecord]:
-    """Give each incident the `lab try` command for its pod."""
-    result = []
-    for record in records:
-        if not record.incidents:
-            result.append(record)
-            continue
-        command = _format_try_command(record, workloads_per_file.get(record.file, 0), kubectl_flags)
-        incidents = tuple(incident._replace(try_command=command) for incident in record.incidents)
-        result.append(record._replace(incidents=incidents))
-    return result
-
-
-def _format_try_command(record: PodRecord, workloads_in_file: int, kubectl_flags: Sequence[str]) -> str:
-    if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
-        path = f"./{record.file}" if record.file.startswith("-") else record.file
-        return f"lab try {shlex.quote(path)}"
-    args = ["kubectl", *kubectl_flags, "get", "pod", record.incidents[0].pod]
-    if record.namespace:
-        args += ["-n", record.namespace]
-    args += ["-o", "yaml"]
-    return f"{shlex.join(args)} | lab try -"
-
-
 def select_from_cluster(
     cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool
 ) -> PodSelection:
@@ -158,8 +128,7 @@ def select_from_cluster(
         finder.account.add_error("cluster", None, str(error))
         return selection
     _add_limit_ranges(finder, cluster)
-    records = _place(finder, _mark_workloads(selection.records))
-    selection.records = _add_try_commands(records, {}, cluster.flags)
+    selection.records = _place(finder, _mark_workloads(selection.records))
     selection.pod = _select_only_pod(named)
     return selection
 
