@@ -15,8 +15,6 @@ def group_versions(
     workloads: Sequence[Workload], cells: Sequence[Cell]
 ) -> list[tuple[tuple[Cell, ...], list[Workload]]]:
     """Return the versions that have the same workloads, with those. Without differences, that is one group."""
-    if not any(workload.minors for workload in workloads):
-        return [(tuple(cells), list(workloads))]
     pairs = []
     for cell in cells:
         indexes = [index for index, workload in enumerate(workloads) if _is_rendered(workload, cell.minor)]

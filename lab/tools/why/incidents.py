@@ -90,8 +90,6 @@ def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
     elif status.get("phase") == "Pending":
         incidents += _read_scheduling(pod, status)
     for key in _ALL_STATUSES:
-        if key not in status:
-            continue
         for entry in list_mappings(status, key):
             if not entry.get("ready") and not disruption:
                 incidents += _read_start_failure(pod, entry)

@@ -248,8 +248,6 @@ def _reduce_status(status: Object, spec: Object) -> Object:
         reduced["resize"] = resize
         reduced["resources"] = status.get("resources")
     for key, status_key in STATUSES.items():
-        if status_key not in status:
-            continue
         desired = {str(entry.get("name")): entry.get("resources") for entry in spec.get(key) or ()}
         differing = []
         for entry in list_mappings(status, status_key):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from lab.core.version import parse_minor
 from lab.manifest.read import Item, format_argument
-from lab.manifest.workloads import ContextObject, Object, Title, Workload, get_mapping
+from lab.manifest.workloads import Object, Title, Workload, get_mapping
 from lab.tools.cluster.client import ClusterReader, KubectlError
 from lab.tools.pods.finder import PodFinder
 from lab.tools.pods.load import list_version_warnings
@@ -69,13 +69,8 @@ def _place(finder: PodFinder, records: Iterable[PodRecord]) -> list[PodRecord]:
         kind, name = record.title
         for namespace, objects, warnings in finder.place(record.file, record.namespace, kind, name):
             warnings += list_version_warnings(record.minors)
-            context: tuple[ContextObject, ...] = ()
-            if objects:
-                context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))
-            if namespace == record.namespace and not (context or warnings):
-                placed.append(record)
-            else:
-                placed.append(record._replace(namespace=namespace, context=context, warnings=warnings))
+            context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))
+            placed.append(record._replace(namespace=namespace, context=context, warnings=warnings))
     return placed
 
 
@@ -88,8 +83,6 @@ def _mark_workloads(records: list[PodRecord]) -> list[PodRecord]:
                 affected.add((record.namespace, title))
                 # A manifest often has no namespace.
                 affected.add((None, title))
-    if not affected:
-        return records
     marked = []
     for record in records:
         is_affected = (record.namespace, record.workload) in affected
