@@ -76,8 +76,7 @@ def _format_rows(entry: CgroupComparison) -> Iterator[list[str]]:
     for file, computed in entry.computed.items():
         actual = entry.actual[file]
         mark = "" if actual in (None, computed) else "≠"
-        key = ("", file)
-        yield [f"  {file}", format_value(key, computed), format_value(key, actual), mark]
+        yield [f"  {file}", format_value(file, computed), format_value(file, actual), mark]
     if throttling := entry.throttling:
         share = throttling.throttled_periods / throttling.periods
         yield ["  CPU throttled", "", f"{share:.1%} of {throttling.periods} periods"]

@@ -234,7 +234,7 @@ def _read_throttling(entry: CgroupComparison, pod: str) -> Incident | None:
     share = throttling.throttled_periods / throttling.periods
     if share < HEAVY_THROTTLING:
         return None
-    limit = format_value(("", CPU_MAX), entry.actual[CPU_MAX] or entry.computed[CPU_MAX])
+    limit = format_value(CPU_MAX, entry.actual[CPU_MAX] or entry.computed[CPU_MAX])
     return Incident(
         kind=IncidentKind.THROTTLING,
         pod=pod,

@@ -15,6 +15,7 @@ from rich.text import Text
 from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
+from lab.report.versions import join_with_and
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.terminal import console
@@ -95,7 +96,7 @@ def _show_classes(record: PodRecord, result: Explanation, *, details: bool) -> N
         parts = answer.reason.because
         if len(parts) > SHOWN_PARTS and not details:
             parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
-        console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
+        console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(join_with_and(parts))}.")
         if not record.why_partial:
             _show_advice(answer.reason, details=details)
 
@@ -163,15 +164,9 @@ def _show_settings(tree: PodTree) -> None:
         levels.append((f"  {printable(branch.name)}{suffix}", branch.files))
     rows = []
     for title, values in levels:
-        cells = [format_value(("", file), values.get(file)) for file in files]
+        cells = [format_value(file, values.get(file)) for file in files]
         rows.append([title, *cells])
     console.show_table(["", *files], rows)
-
-
-def _join(parts: Sequence[str]) -> str:
-    if len(parts) == 1:
-        return parts[0]
-    return f"{', '.join(parts[:-1])} and {parts[-1]}"
 
 
 def _format_advice(reason: Reason, *, details: bool) -> Iterator[str]:
@@ -243,14 +238,15 @@ def show_tree(
         if row.key is None:
             table.add_row(Text(printable(row.text)))
             continue
+        _, file = row.key
         values = [tree.value(row.key) for tree in trees]
         differs = len(set(values)) > 1
         cells = []
         for tree, computed in zip(trees, computed_trees, strict=True):
-            text = printable(format_value(row.key, tree.value(row.key)))
+            text = printable(format_value(file, tree.value(row.key)))
             cell = Text(text, "yellow" if differs else "")
             if computed and contradicts(computed, tree, row.key):
-                cell.append(f" (`lab why`: {format_value(row.key, computed.value(row.key))})", "red")
+                cell.append(f" (`lab why`: {format_value(file, computed.value(row.key))})", "red")
             cells.append(cell)
         if note is None:
             remark = Text("≠" if differs else "", "yellow")

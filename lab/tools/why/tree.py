@@ -87,11 +87,10 @@ def contradicts(computed: PodTree | None, observed: PodTree, key: Key) -> bool:
     return len({computed.value(key), observed.value(key)} - {None}) > 1
 
 
-def format_value(key: Key, value: int | str | None) -> str:
+def format_value(file: str, value: int | str | None) -> str:
     """Format a value with its unit: ``max`` means unlimited and ``-`` unreadable."""
     if value is None:
         return "-"
-    _, file = key
     text = str(value)
     if file == SLICE:
         return text or "none"
