@@ -19,7 +19,7 @@ from lab.rules.cgroups import (
     WeightFormula,
     compute_cpu_max,
 )
-from lab.rules.defaults import COMPUTE, PodResources, Requirements, parse_resource_list
+from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.pods import (
     compute_container_cgroup,
     compute_container_limits,
@@ -27,6 +27,7 @@ from lab.rules.pods import (
     compute_pod_cgroup,
     compute_pod_limits,
 )
+from lab.rules.qos import classify_requirements
 
 REGULAR_CONTAINER = "container"
 SIDECAR = "sidecar"
@@ -138,11 +139,7 @@ def _is_exempt(pod: PodResources, container: Requirements, qos: str, node: NodeR
         return False
     if pod.filled_block is not None and not node.pod_level_managers:
         return False
-    for name in COMPUTE:
-        request = container.requests.get(name)
-        if not request or request != container.limits.get(name):
-            return False
-    return container.requests["cpu"].denominator == 1
+    return classify_requirements(container) == GUARANTEED and container.requests["cpu"].denominator == 1
 
 
 def iter_containers(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:

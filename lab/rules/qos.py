@@ -141,14 +141,14 @@ def _classify_by_sums(parts: Iterable[Requirements]) -> str:
 
 def _classify_by_parts(parts: Iterable[Requirements]) -> str:
     """Classify as in 1.37: the class that all parts share, otherwise Burstable."""
-    classes = {_classify_requirements(part) for part in parts}
+    classes = {classify_requirements(part) for part in parts}
     if not classes:
         return BEST_EFFORT
     return classes.pop() if len(classes) == 1 else BURSTABLE
 
 
-def _classify_requirements(part: Requirements) -> str:
-    """Follow ``requirementsQOS`` and ``resourceQOS`` (1.37), which treat zero as unset."""
+def classify_requirements(part: Requirements) -> str:
+    """Classify a container or a block as ``requirementsQOS`` and ``resourceQOS`` (1.37) do. Zero counts as unset."""
     classes = set()
     for name in COMPUTE:
         request = part.requests.get(name, Fraction(0))

@@ -9,9 +9,10 @@ from fractions import Fraction
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.rules.cgroups import BEST_EFFORT
+from lab.rules.cgroups import BEST_EFFORT, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import REGULAR_CONTAINER, iter_containers
+from lab.rules.qos import classify_requirements
 from lab.tools.admission.limit_ranges import Constraint
 from lab.tools.admission.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation
 
@@ -162,17 +163,9 @@ def _suggest_container_changes(
                 path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
             )
             return [burstable]
-        if not _is_guaranteed(container):
+        if classify_requirements(container) != GUARANTEED:
             changes.append(_suggest_guaranteed(path, title, declared, container, {}, examples))
     return changes
-
-
-def _is_guaranteed(container: Requirements) -> bool:
-    for name in COMPUTE:
-        limit = container.limits.get(name, _ZERO)
-        if limit <= 0 or limit != container.requests.get(name):
-            return False
-    return True
 
 
 def _suggest_guaranteed(
