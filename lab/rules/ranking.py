@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.core.formatting import MIB
+from lab.core.formatting import format_mib
 from lab.core.model import Missing, UsageError
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 
@@ -37,12 +37,12 @@ class RankedPod:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Model:
-    """A named ranking. It applies only to pods that differ in every field of ``varies``."""
+    """A named ranking. It applies only to pods that differ in the field ``varies``."""
 
     name: str
     title: str
     rank: Callable[[Sequence[RankedPod]], Groups]
-    varies: tuple[str, ...]
+    varies: str
 
 
 def rank_by_class(pods: Sequence[RankedPod]) -> Groups:
@@ -71,10 +71,10 @@ def rank_by_usage(pods: Sequence[RankedPod]) -> Groups:
 MODELS: dict[str, Model] = {
     model.name: model
     for model in (
-        Model(name="class_tiers", title="QoS class", rank=rank_by_class, varies=("qos",)),
-        Model(name="kubelet_source", title="usage over request", rank=rank_as_kubelet, varies=("above_request_bytes",)),
-        Model(name="priority_first", title="priority first", rank=rank_by_priority, varies=("priority",)),
-        Model(name="usage_only", title="usage alone", rank=rank_by_usage, varies=("usage_bytes",)),
+        Model(name="class_tiers", title="QoS class", rank=rank_by_class, varies="qos"),
+        Model(name="kubelet_source", title="usage over request", rank=rank_as_kubelet, varies="above_request_bytes"),
+        Model(name="priority_first", title="priority first", rank=rank_by_priority, varies="priority"),
+        Model(name="usage_only", title="usage alone", rank=rank_by_usage, varies="usage_bytes"),
     )
 }
 
@@ -83,14 +83,10 @@ def select_applicable_models(pods: Sequence[RankedPod]) -> dict[str, Model]:
     """Return the models whose inputs differ between these pods."""
     applicable = {}
     for name, model in MODELS.items():
-        if all(_varies(pods, field) for field in model.varies):
+        values = {getattr(pod, model.varies) for pod in pods}
+        if len(values) > 1:
             applicable[name] = model
     return applicable
-
-
-def _varies(pods: Sequence[RankedPod], field: str) -> bool:
-    values = {getattr(pod, field) for pod in pods}
-    return len(values) > 1
 
 
 def list_positions(name: str, groups: Groups) -> range:
@@ -141,15 +137,15 @@ def check_sizes(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
     for pod in pods:
         if abs(pod.above_request_bytes) < tolerance_bytes:
             raise UsageError(
-                f"pod {pod.name} uses {_format_mib(abs(pod.above_request_bytes))} more or less than its request, "
-                f"within the tolerance of {_format_mib(tolerance_bytes)}: move its allocation away from the request"
+                f"pod {pod.name} uses {format_mib(abs(pod.above_request_bytes))} more or less than its request, "
+                f"within the tolerance of {format_mib(tolerance_bytes)}: move its allocation away from the request"
             )
     for one, other in itertools.combinations(pods, 2):
         distance = abs(one.above_request_bytes - other.above_request_bytes)
         if distance < tolerance_bytes or distance == 0:
             raise UsageError(
-                f"pods {one.name} and {other.name} differ by {_format_mib(distance)} in usage over request, within the "
-                f"tolerance of {_format_mib(tolerance_bytes)}: set their allocations further apart"
+                f"pods {one.name} and {other.name} differ by {format_mib(distance)} in usage over request, within the "
+                f"tolerance of {format_mib(tolerance_bytes)}: set their allocations further apart"
             )
     ranked = {name: model.rank(pods) for name, model in select_applicable_models(pods).items()}
     for one_model, other_model in itertools.combinations(ranked, 2):
@@ -180,7 +176,3 @@ def _get_tier(qos: str) -> int:
     if qos not in _CLASS_ORDER:
         raise UsageError(f"unknown QoS class {qos!r}: use {', '.join(_CLASS_ORDER)}")
     return _CLASS_ORDER[qos]
-
-
-def _format_mib(size_bytes: int) -> str:
-    return f"{size_bytes / MIB:g} MiB"
