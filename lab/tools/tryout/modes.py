@@ -100,9 +100,9 @@ class Mode(ABC):
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
         """Return its stages. The first one creates the pods."""
 
-    @abstractmethod
     def show(self, shown: Shown) -> int:
-        """Print the answer, and return its exit code."""
+        """Print the answer, which by default is the pods' cgroups, and return its exit code."""
+        return cgroups.show(shown.workloads, shown.titles, shown.readings, shown.changes, shown.counted)
 
     def show_unfinished(self, shown: Shown, error: BaseException) -> None:  # noqa: B027
         """Print what a run had measured when an error ended it, if that is worth anything."""
@@ -125,10 +125,6 @@ class Cgroups(Mode):
         """See :class:`Mode`."""
         return (TRY_STAGE,)
 
-    def show(self, shown: Shown) -> int:
-        """See :class:`Mode`."""
-        return cgroups.show(shown.workloads, shown.titles, shown.readings, shown.changes, shown.counted)
-
 
 class Cpu(Mode):
     """``--cpu``: each pod also competes with a busy neighbour."""
@@ -144,10 +140,6 @@ class Cpu(Mode):
     def list_stages(self, workloads: Sequence[Workload]) -> tuple[Stage, ...]:
         """See :class:`Mode`."""
         return TRY_STAGE, by_name["cpu"]
-
-    def show(self, shown: Shown) -> int:
-        """See :class:`Mode`."""
-        return cgroups.show(shown.workloads, shown.titles, shown.readings, shown.changes)
 
 
 class Watch(Mode):

@@ -26,7 +26,7 @@ def show(
     titles: Mapping[str, str],
     readings: Mapping[str, Sequence[Reading]],
     changes: Sequence[PodChanges],
-    counted: Sequence[Workload] = (),
+    counted: Sequence[Workload],
 ) -> int:
     """Print the readings, which are grouped by stage. Return an exit code. Only the quotas know the ``counted``."""
     runs = readings["kernel"]

@@ -37,15 +37,10 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     if workload.kind != "Pod" and not select_owner(workload):
         remarks.append(f"the API server judged only its pod, and not the {workload.kind} itself")
     deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES)
-    if has_refused_replica(admission) and not console.is_verbose():
+    if admission.admitted_pods is not None and not console.is_verbose():
         # That a rollout cannot complete only follows from the refusal.
         admission = replace(admission, rollout="")
     return [*remarks, *admission.remarks, *deciding]
-
-
-def has_refused_replica(admission: Admission | None) -> bool:
-    """Return whether the API server admitted only some of a workload's replicas."""
-    return bool(admission and admission.replicas and admission.replicas["rejection"])
 
 
 def describe_network(has_services: Mapping[str, bool]) -> str:

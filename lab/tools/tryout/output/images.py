@@ -110,7 +110,7 @@ def _has_quota_refused_all(workloads: Sequence[Workload], runs: Sequence[Reading
     names = [make_pod_name(workload) for workload in workloads if workload.get_context("ResourceQuota")]
     for run in runs:
         admissions = read_admissions(run.raw())
-        if not all(conditions.has_refused_replica(admissions.get(name)) for name in names):
+        if not all(name in admissions and admissions[name].admitted_pods is not None for name in names):
             return False
     return True
 
