@@ -6,10 +6,10 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
@@ -94,10 +94,6 @@ class Analysis:
     """Whether it leaves out stored results, and so cannot tell what was never measured."""
     focus: Sequence[Cell] = ()
     """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
-    _effects: dict[tuple[Claim, Cell, int], tuple[str, bool | None]] = field(
-        default_factory=dict, init=False, repr=False, compare=False
-    )
-    """Headlines, tables and remarks all ask for the same effects."""
 
     @property
     def measured_stages(self) -> list[str]:
@@ -229,7 +225,7 @@ class Analysis:
             versions += f" with {', '.join(changes)}"
         attempts = [attempt for attempt in self.group.attempts if attempt.stage == claim.stage]
         views = {attempt.cell: attempt.view for attempt in attempts}
-        effects = [self._evaluate(claim, cell, views.get(cell)) for cell in cells]
+        effects = [evaluate_effect(claim, cell, views.get(cell)) for cell in cells]
         return fill_headline(claim.headline, versions, (text for text, _ in effects))
 
     def list_supporting_cells(self, claim: Claim) -> list[Cell]:
@@ -250,7 +246,7 @@ class Analysis:
             for judgement in attempt.judgements:
                 if judgement.claim != claim.id:
                     continue
-                effect, _ = self._evaluate(claim, attempt.cell, attempt.view)
+                effect, _ = evaluate_effect(claim, attempt.cell, attempt.view)
                 # Earlier releases of the bundled CLAIM.md have this headline without the measured value.
                 has_effect = judgement.verdict is Verdict.MISSED and article.has_effect_if_missed(claim)
                 if not has_effect and not is_supported(claim, judgement.verdict, effect):
@@ -337,7 +333,7 @@ class Analysis:
         views = {name: attempt.view for name, attempt in self.index_attempts(claim.stage).items()}
         if not any(cell.name in views for cell in cells):
             return None
-        texts = [self._evaluate(claim, cell, views.get(cell.name)) for cell in cells]
+        texts = [evaluate_effect(claim, cell, views.get(cell.name)) for cell in cells]
         return EffectRow(claim=claim, label=claim.effect.label, stage=claim.stage, texts=texts)
 
     def word_effect(self, text: str, cell: Cell, stage: str) -> str:
@@ -346,12 +342,6 @@ class Analysis:
         others = self.groups_of_owner[1:]
         is_elsewhere = text == NOT_MEASURED and any(question in group.list_answered() for group in others)
         return ELSEWHERE if is_elsewhere else text
-
-    def _evaluate(self, claim: Claim, cell: Cell, view: Mapping[str, Any] | None) -> tuple[str, bool | None]:
-        key = claim, cell, id(view)
-        if key not in self._effects:
-            self._effects[key] = evaluate_effect(claim, cell, view)
-        return self._effects[key]
 
     def index_attempts(self, stage: str) -> dict[str, Reading]:
         """Return the attempts of a stage by cell name, with those of the reference that may stand beside them."""
