@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
-from typing import NamedTuple
 
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
@@ -47,13 +46,6 @@ SIGNS = {True: "✅ ", False: "❌ ", None: ""}
 """The prefix of a good, bad or neutral effect."""
 WORST_FIRST = (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.MISSED, Verdict.HELD)
 _SENTENCE_BREAK = re.compile(r"(?<=[\w`]{2}\.) (?=[A-Z])")
-
-
-class Remark(NamedTuple):
-    """A line about the claims that share a verdict and a reason."""
-
-    verdict: Verdict
-    text: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -396,27 +388,23 @@ class Analysis:
         by_versions = group_pairs((name_cells(cells[stage], self.group.cells), f"`{stage}`") for stage in stages)
         return ", and ".join(f"{', '.join(names)} on {versions}" for versions, names in by_versions.items())
 
-    def list_remarks(self) -> list[Remark]:
-        """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""
+    def list_remarks(self, verdict: Verdict) -> list[str]:
+        """Describe the claims with a verdict, grouped by reason. Those that held appear only with a warning."""
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
         with_effect = {claim.id for claim in self.claims if article.has_effect_if_missed(claim) and claim.effect}
-        claims: dict[tuple[Verdict, str], list[str]] = {}
-        versions: dict[tuple[Verdict, str], list[str]] = {}
+        by_reason: dict[str, list[tuple[str, str]]] = {}
         for claim, judgements in self.judgements().items():
+            has_sentence = verdict is Verdict.MISSED and claim in with_effect
+            is_notable = verdict is not Verdict.HELD and not has_sentence
             for cell, judgement in judgements.items():
-                has_sentence = judgement.verdict is Verdict.MISSED and claim in with_effect
-                if (judgement.verdict is Verdict.HELD or has_sentence) and not judgement.warning:
-                    continue
-                key = (judgement.verdict, _format_reason(judgement))
-                claims.setdefault(key, []).append(f"`{claim}`")
-                versions.setdefault(key, []).append(labels[cell])
+                if judgement.verdict is verdict and (is_notable or judgement.warning):
+                    by_reason.setdefault(_format_reason(judgement), []).append((claim, cell))
         remarks = []
-        for key in claims:
-            verdict, reason = key
-            names = ", ".join(dict.fromkeys(claims[key]))
-            text = f"{names} on {join_names(versions[key])}: {reason}"
-            remarks.append(Remark(verdict, text))
-        return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.verdict))
+        for reason, members in by_reason.items():
+            names = ", ".join(dict.fromkeys(f"`{claim}`" for claim, _ in members))
+            versions = join_names([labels[cell] for _, cell in members])
+            remarks.append(f"{names} on {versions}: {reason}")
+        return remarks
 
     def describe_run(self) -> str:
         """Describe the run: ``Measured on 17 December 2026 on local nodes (user-mode, 2 CPUs, 4096 MiB)``."""

@@ -248,7 +248,7 @@ def test_no_headline_without_its_evidence(verdict):
     broken = with_verdict(attempt(BEFORE, "class"), "class-empty-block", verdict)
     analysis = build_analysis(broken, attempt(AFTER, "class"))
     assert "BestEffort" not in analysis.title()
-    assert "class-empty-block" in analysis.list_remarks()[0][1]
+    assert "class-empty-block" in analysis.list_remarks(verdict)[0]
     assert f"1 {verdict.value.lower()}" in analysis.count()
     assert f"1 {verdict.value.lower()}" in format_totals(analysis)
 

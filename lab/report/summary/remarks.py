@@ -27,9 +27,8 @@ VERDICT_LABELS = {
 def list_failures(analysis: Analysis) -> list[str]:
     """List falsified and unknown claims and outdated results. Reports never collapse these."""
     lines = []
-    for remark in analysis.list_remarks():
-        if remark.verdict is not Verdict.MISSED:
-            lines.append(_add_label(remark.verdict, remark.text))
+    for verdict in (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.HELD):
+        lines += [_add_label(verdict, text) for text in analysis.list_remarks(verdict)]
     for text in analysis.list_failed_stages():
         lines.append(_add_label(Verdict.UNKNOWN, protect(text)))
     edits = analysis.describe_edits() + analysis.describe_edited_scripts()
@@ -77,9 +76,8 @@ def list_misses(analysis: Analysis) -> list[str]:
         if effect := analysis.describe_missed_effect(claim):
             same_miss = article_remarks.describe_same_miss(analysis, claim)
             lines.append(f"{effect} {same_miss}".rstrip())
-    for remark in analysis.list_remarks():
-        if remark.verdict is Verdict.MISSED:
-            lines.append(_add_label(remark.verdict, remark.text))
+    for text in analysis.list_remarks(Verdict.MISSED):
+        lines.append(_add_label(Verdict.MISSED, text))
     return lines
 
 
