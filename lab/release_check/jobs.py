@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import cache
 from pathlib import Path
 
 from lab.claims import language
 from lab.core.model import EXIT_OK, Cell, LabError, UsageError
-from lab.results.cached import CachedStores
+from lab.results.cached import CachedStore
 from lab.results.contrast import list_other_causes
 from lab.results.reading import Reading
 from lab.results.standing import State
@@ -44,7 +45,8 @@ class Job:
     """As it was given, which may be a folder of binaries."""
     plan: Plan
     lab: Lab
-    stores: CachedStores
+    open_store: Callable[[Path], CachedStore]
+    """Returns the same store whenever a folder is asked for."""
     results: Path | None = None
     """Where its attempts are stored, if not among the experiment's results."""
     purpose: Purpose = Purpose.CLAIMS
@@ -152,11 +154,11 @@ def plan_jobs(versions: Sequence[str], plan_run: PlanRun) -> tuple[list[Job], li
     """Return a job for each experiment and version, or else the reason against it."""
     jobs = []
     skipped = []
-    stores = CachedStores()
+    open_store = cache(CachedStore)
     for folder in list_folders():
         for version in versions:
             try:
-                jobs.append(_plan_job(folder, version, plan_run, stores))
+                jobs.append(_plan_job(folder, version, plan_run, open_store))
             except LabError as error:
                 skipped.append(Skipped(f"{name_experiment(folder)} on {version}", str(error), error.exit_code))
     return jobs, skipped
@@ -166,7 +168,7 @@ def plan_companion(job: Job, version: str, purpose: Purpose, results: Path | Non
     """Return a job that measures the stages of another one on some version, as its baseline or its repetition."""
     cells = make_cells(job.lab.kubernetes.releases, job.cell.distro, version, [], [])
     plan = replace(job.plan, cells=cells)
-    lab = replace(job.lab, store=job.stores.open(results)) if results else job.lab
+    lab = replace(job.lab, store=job.open_store(results)) if results else job.lab
     _validate(plan, lab)
     return replace(job, version=version, plan=plan, lab=lab, results=results, purpose=purpose, serves=job)
 
@@ -177,9 +179,9 @@ def _validate(plan: Plan, lab: Lab) -> None:
     require_releases(drop_measured(plan, find_current(plan, lab)), lab)
 
 
-def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStores) -> Job:
+def _plan_job(folder: Path, version: str, plan_run: PlanRun, open_store: Callable[[Path], CachedStore]) -> Job:
     plan, lab = plan_run(folder, version)
-    lab = replace(lab, store=stores.open(lab.store.root))
+    lab = replace(lab, store=open_store(lab.store.root))
     (cell,) = plan.cells
     claimed = {claim.stage for claim in lab.claims.claims if language.applies(claim, cell)}
     if not claimed:
@@ -197,4 +199,4 @@ def _plan_job(folder: Path, version: str, plan_run: PlanRun, stores: CachedStore
         raise UsageError(uncommitted)
     # Damaged results must stop only this experiment.
     lab.store.attempts()
-    return Job(folder=folder, version=version, plan=plan, lab=lab, stores=stores)
+    return Job(folder=folder, version=version, plan=plan, lab=lab, open_store=open_store)

@@ -28,14 +28,3 @@ class CachedStore(Store):
         if attempt.path not in self._readings:
             self._readings[attempt.path] = read(attempt, claims)
         return self._readings[attempt.path]
-
-
-class CachedStores:
-    """The results folders of one command."""
-
-    def __init__(self) -> None:
-        self._by_root: dict[Path, CachedStore] = {}
-
-    def open(self, root: Path) -> CachedStore:
-        """Return the same store whenever a folder is asked for."""
-        return self._by_root.setdefault(root, CachedStore(root))
