@@ -8,7 +8,7 @@ from lab.core import model
 from lab.core.model import UsageError
 from lab.release_check import closing
 from lab.release_check.changes import Findings
-from lab.release_check.claims import compare_claims
+from lab.release_check.claims import compare_claims, get_verdict
 from lab.release_check.jobs import SURVEY, Job, Skipped
 from lab.release_check.pairs import Pair, plan_pairs
 from lab.release_check.rounds import Rounds
@@ -47,7 +47,7 @@ def check_jobs(jobs: Sequence[Job], skipped: Sequence[Skipped]) -> int:
             codes.append(model.EXIT_NODE)
     # Baselines and repetitions decide no claim, but no node may be left behind in silence.
     codes += [model.EXIT_LEFT_BEHIND for history in exit_codes.values() if model.EXIT_LEFT_BEHIND in history]
-    codes += [model.get_exit_code(entry.now.verdict or "") for entry in comparisons if entry.now]
+    codes += [model.get_exit_code(get_verdict(entry.now) or "") for entry in comparisons]
     if any(len(job.list_finished()) < len(job.plan.stages) for job in jobs):
         codes.append(model.EXIT_UNKNOWN)
     if any(job.plan_rest().stages for job in rounds.started):

@@ -17,30 +17,24 @@ from lab.results.reading import Reading
 from lab.results.store import Attempt
 
 
-@dataclass(frozen=True, slots=True)
-class Measured:
-    """The verdict of a claim in an attempt. It is None if the claim does not apply to that version."""
-
-    attempt: Attempt
-    verdict: Verdict | None
-    warning: str = ""
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparedClaim:
-    """A claim on the version of a job, and on the earlier release. None means that there is no such attempt."""
+    """A claim on the version of a job, and on the earlier release. None means that there is no such attempt.
+
+    Each attempt has only the judgement of this claim, or none if the claim does not apply to its version.
+    """
 
     job: Job
     claim: Claim
-    now: Measured | None
-    before: Measured | None
+    now: Reading | None
+    before: Reading | None
     contrast: Contrast
     """Of the two attempts, with the warnings of this claim alone."""
 
     @property
     def holds(self) -> bool:
         """Whether it was measured, and held."""
-        return self.now is not None and self.now.verdict is Verdict.HELD
+        return get_verdict(self.now) is Verdict.HELD
 
 
 def compare_claims(job: Job) -> Iterator[ComparedClaim]:
@@ -53,25 +47,27 @@ def compare_claims(job: Job) -> Iterator[ComparedClaim]:
         before = _read_earlier(attempts, job, now) if now else None
         for claim in job.lab.claims.claims:
             if claim.stage == stage.name and language.applies(claim, job.cell):
-                yield ComparedClaim(
-                    job=job,
-                    claim=claim,
-                    now=_look_up(claim, now),
-                    before=_look_up(claim, before),
-                    contrast=_contrast_claim(claim, before, now, job),
-                )
+                yield _compare_claim(claim, before, now, job)
 
 
-def _contrast_claim(claim: Claim, before: Reading | None, now: Reading | None, job: Job) -> Contrast:
-    if now is None:
-        return Contrast()
-    if before is None:
-        return list_doubts(_keep_verdict(claim, now))
-    return contrast(_keep_verdict(claim, before), _keep_verdict(claim, now), job.lab.experiment)
+def _compare_claim(claim: Claim, before: Reading | None, now: Reading | None, job: Job) -> ComparedClaim:
+    differences = Contrast()
+    if now:
+        now = _keep_verdict(claim, now)
+        differences = list_doubts(now)
+    if now and before:
+        before = _keep_verdict(claim, before)
+        differences = contrast(before, now, job.lab.experiment)
+    return ComparedClaim(job=job, claim=claim, now=now, before=before, contrast=differences)
 
 
 def _keep_verdict(claim: Claim, reading: Reading) -> Reading:
     return replace(reading, judgements=tuple(entry for entry in reading.judgements if entry.claim == claim.id))
+
+
+def get_verdict(attempt: Reading | None) -> Verdict | None:
+    """Return the verdict in an attempt of a :class:`ComparedClaim`, if there is one."""
+    return attempt.judgements[0].verdict if attempt and attempt.judgements else None
 
 
 def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Reading | None:
@@ -95,12 +91,3 @@ def _read_earlier(attempts: Sequence[Attempt], job: Job, now: Reading) -> Readin
 
 def _get_release(attempt: Attempt) -> Version:
     return Version.parse(Version.parse(attempt.cell.version).plain)
-
-
-def _look_up(claim: Claim, reading: Reading | None) -> Measured | None:
-    if reading is None:
-        return None
-    for judgement in reading.judgements:
-        if judgement.claim == claim.id:
-            return Measured(reading, judgement.verdict, judgement.warning)
-    return Measured(reading, None)

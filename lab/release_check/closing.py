@@ -11,7 +11,7 @@ from lab.core.formatting import count, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, Verdict
 from lab.release_check import changes
 from lab.release_check.changes import Findings
-from lab.release_check.claims import ComparedClaim
+from lab.release_check.claims import ComparedClaim, get_verdict
 from lab.release_check.jobs import Job, Purpose, Skipped, name_experiment
 from lab.release_check.pairs import Pair
 from lab.release_check.running import locate_log
@@ -39,16 +39,16 @@ def show_claims(comparisons: Sequence[ComparedClaim], skipped: Sequence[Skipped]
         console.show("\nEvidence:")
     for number, entry in enumerate(failed, start=1):
         assert entry.now is not None
-        console.show_line(f"{number}  {os.path.relpath(entry.now.attempt.path)}")
+        console.show_line(f"{number}  {os.path.relpath(entry.now.path)}")
         for remark in _list_remarks(entry):
             console.show(f"- {remark}")
     holding = [entry for entry in measured if entry.holds]
     warnings = []
     for entry in holding:
-        if entry.now and entry.now.warning:
-            warnings.append(f"{_name_claim(entry)} on {entry.job.cell.label}: {entry.now.warning}")
+        if entry.now and (warning := entry.now.judgements[0].warning):
+            warnings.append(f"{_name_claim(entry)} on {entry.job.cell.label}: {warning}")
     _show_list("These hold, with a warning:", warnings)
-    unconfirmed = [entry for entry in holding if not entry.before or entry.before.verdict is not Verdict.HELD]
+    unconfirmed = [entry for entry in holding if get_verdict(entry.before) is not Verdict.HELD]
     _show_list(
         "These hold, but are not known to hold on the earlier release:",
         [f"{_name_claim(entry)} on {entry.job.cell.label}; {_format_earlier(entry)}" for entry in unconfirmed],
@@ -156,8 +156,7 @@ def _list_mixed(jobs: Sequence[Job]) -> list[str]:
 def _format_claims(comparisons: Sequence[ComparedClaim]) -> list[list[str]]:
     rows = []
     for number, entry in enumerate(comparisons, start=1):
-        assert entry.now is not None
-        verdict = str(entry.now.verdict)
+        verdict = str(get_verdict(entry.now))
         rows.append([str(number), _name_claim(entry), entry.job.cell.label, verdict, _format_earlier(entry)])
     return rows
 
@@ -178,13 +177,13 @@ def _format_earlier(entry: ComparedClaim) -> str:
     before = entry.before
     if before is None:
         return "no earlier release was measured"
-    if before.verdict is None:
-        return f"not claimed for {before.attempt.cell.label}"
-    remarks = ["reference"] if before.attempt.is_reference else []
+    if not before.judgements:
+        return f"not claimed for {before.cell.label}"
+    remarks = ["reference"] if before.is_reference else []
     if not entry.contrast.is_comparable:
         remarks.append("not comparable")
     origin = f" ({', '.join(remarks)})" if remarks else ""
-    return f"{before.verdict} on {before.attempt.cell.label}{origin}"
+    return f"{get_verdict(before)} on {before.cell.label}{origin}"
 
 
 def _show_list(heading: str, lines: Sequence[str]) -> None:
