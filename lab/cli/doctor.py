@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab import __version__
 from lab.cli.options.providers import NodeFlags, add_node_flags, format_flag
-from lab.cli.setup import get_cache_folder
+from lab.cli.setup import get_artifacts, get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
 from lab.nodes import load_provider
 from lab.nodes.preflight import Check
@@ -30,8 +29,7 @@ def doctor(
     nodes: NodeFlags,
 ) -> int:
     """Check the prerequisites of `lab run` with the same options, and suggest a fix for each problem."""
-    folder = os.environ.get("LAB_ARTIFACTS")
-    artifacts = Path(folder) if folder else None
+    artifacts = get_artifacts()
     cls = nodes.choose()
     chosen = cls(get_cache_folder(), artifacts, nodes.options(cls), console.say)
     checks = [Check("lab", __version__), *chosen.run_preflight()]

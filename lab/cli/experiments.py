@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 import traceback
 from collections.abc import Sequence
@@ -11,9 +10,8 @@ from pathlib import Path
 from lab.cli.options.providers import NodeFlags
 from lab.cli.options.run import Flags
 from lab.cli.run.planning import make_plan
-from lab.cli.setup import open_releases, warn_about_real_images
+from lab.cli.setup import get_artifacts, open_releases, warn_about_real_images
 from lab.core import model
-from lab.core.files import explain_os_error
 from lab.core.model import Interrupted, LabError, UsageError
 from lab.release_check.check import check_jobs
 from lab.release_check.jobs import plan_jobs
@@ -30,17 +28,13 @@ def main(arguments: Sequence[str]) -> int:
         console.say("reading the experiments and their stored results")
         jobs, skipped = plan_jobs(versions, plan_run)
         if any(job.lab.experiment.node.real_images for job in jobs):
-            warn_about_real_images(_read_artifacts())
+            warn_about_real_images(get_artifacts())
         return check_jobs(jobs, skipped)
-    except LabError as error:
-        console.print_error(str(error))
-        return error.exit_code
+    except (LabError, OSError) as error:
+        return console.print_failure(error)
     except Interrupted as error:
         console.print_error(f"{error}; the same command continues with what is missing")
         return error.exit_code
-    except OSError as error:
-        console.print_error(explain_os_error(error))
-        return model.EXIT_NODE
     except KeyboardInterrupt:
         return model.EXIT_INTERRUPTED
     except Exception:
@@ -52,12 +46,7 @@ def main(arguments: Sequence[str]) -> int:
 def plan_run(folder: Path, version: str) -> tuple[Plan, Lab]:
     """Return the plan of `lab run FOLDER --versions VERSION --provider local`."""
     nodes = NodeFlags(provider="local", given={})
-    return make_plan(Flags(folder=folder, versions=[version], artifacts=_read_artifacts(), nodes=nodes), warns=False)
-
-
-def _read_artifacts() -> Path | None:
-    folder = os.environ.get("LAB_ARTIFACTS")
-    return Path(folder) if folder else None
+    return make_plan(Flags(folder=folder, versions=[version], artifacts=get_artifacts(), nodes=nodes), warns=False)
 
 
 def _resolve_versions(texts: Sequence[str]) -> list[str]:

@@ -22,8 +22,7 @@ from lab import __version__
 from lab.cli import legacy
 from lab.cli.mistakes.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
-from lab.core.files import explain_os_error
-from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError, UsageError
+from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, UsageError
 from lab.terminal import console
 
 EXIT_BROKEN_PIPE = 141
@@ -175,12 +174,8 @@ def _run_command(args: list[str]) -> int:
         return EXIT_USAGE
     except (KeyboardInterrupt, typer.Abort):
         return EXIT_INTERRUPTED
-    except (LabError, Interrupted) as error:
-        console.print_error(str(error))
-        return error.exit_code
-    except OSError as error:
-        console.print_error(explain_os_error(error))
-        return NodeError.exit_code
+    except (LabError, Interrupted, OSError) as error:
+        return console.print_failure(error)
     except MemoryError:
         console.print_error("out of memory: split the input into smaller files, or allow the process more memory")
         return EXIT_USAGE

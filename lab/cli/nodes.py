@@ -48,9 +48,8 @@ def _list_nodes() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
 
 def _report_errors(errors: list[LabError]) -> int:
     """Print errors and return the exit code. Call it after all deletions, so that a closed pipe cannot stop them."""
-    for error in errors:
-        console.print_error(str(error))
-    return combine_exit_codes([error.exit_code for error in errors])
+    codes = [console.print_failure(error) for error in errors]
+    return combine_exit_codes(codes)
 
 
 def nodes(as_json: console.JsonOption = False) -> int:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Sequence
 from dataclasses import asdict, replace
-from pathlib import Path
 from typing import Any
 
 from lab.cli.installed import format_program
 from lab.cli.options.run import Flags
+from lab.cli.setup import get_artifacts
 from lab.core.run_arguments import list_arguments
 from lab.nodes import find_provider
 from lab.report.omissions import MESSAGE_COLUMNS
@@ -83,8 +82,7 @@ def format_run(flags: Flags, provider: str) -> str:
 
 
 def _select_given(flags: Flags) -> dict[str, Any]:
-    from_environment = os.environ.get("LAB_ARTIFACTS")
-    if from_environment and flags.artifacts == Path(from_environment):
+    if flags.artifacts == get_artifacts():
         flags = replace(flags, artifacts=None)
     defaults = asdict(Flags(nodes=flags.nodes))
     return {name: value for name, value in asdict(flags).items() if value != defaults[name]}

@@ -39,6 +39,12 @@ def get_cache_folder() -> Path:
     return Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 
 
+def get_artifacts() -> Path | None:
+    """Return the folder in LAB_ARTIFACTS, if that is set."""
+    folder = os.environ.get("LAB_ARTIFACTS")
+    return Path(folder) if folder else None
+
+
 def parse_node_memory(text: str) -> int:
     """Return the bytes of ``--node-memory``, or raise UsageError."""
     from lab.rules.quantities import parse_memory_bytes

@@ -15,8 +15,9 @@ from rich.console import Console
 from rich.style import Style
 from rich.text import Text
 
+from lab.core.files import explain_os_error
 from lab.core.formatting import encode_json
-from lab.core.model import mask_secrets
+from lab.core.model import EXIT_NODE, Interrupted, LabError, mask_secrets
 from lab.terminal.progress import TerminalDisplay, sanitize, write_stderr
 
 PIPED_COLUMNS = 100
@@ -54,6 +55,15 @@ def print_error(text: str) -> None:
     if is_coloured:
         line = Style(color="red").render(line)
     write_stderr(f"{line}\n")
+
+
+def print_failure(error: Interrupted | LabError | OSError) -> int:
+    """Print an expected error, and return its exit code."""
+    if isinstance(error, OSError):
+        print_error(explain_os_error(error))
+        return EXIT_NODE
+    print_error(str(error))
+    return error.exit_code
 
 
 def warn(text: str) -> None:

@@ -13,9 +13,9 @@ from lab.cli.options.run import Flags
 from lab.cli.reader import Reader, Refusal
 from lab.cli.results import serialize_verdicts
 from lab.cli.run.ending import CONTINUE, REPAIR, RunEnding, list_unmeasured
-from lab.core.files import explain_os_error, write_atomically
+from lab.core.files import write_atomically
 from lab.core.formatting import count, group_pairs
-from lab.core.model import EXIT_NODE, Interrupted, LabError, ResultsError, combine_exit_codes
+from lab.core.model import Interrupted, LabError, ResultsError, combine_exit_codes
 from lab.observe.warnings import list_pod_warnings
 from lab.report import article_claims as article
 from lab.report.analysis import Analysis, build_analyses
@@ -60,7 +60,7 @@ class RunReport:
             readings = read_results(self.plan, self.lab, reused)
             self._show_results(readings, reused)
         except (ResultsError, OSError) as error:
-            return _report_error(error)
+            return console.print_failure(error)
         return combine_exit_codes(reading.exit_code for reading in readings)
 
     def show_early_end(self, error: Interrupted | LabError | OSError, reused: Sequence[Attempt]) -> int:
@@ -68,12 +68,12 @@ class RunReport:
 
         All of it goes to standard error, because Ctrl-C also ends a program that reads standard output.
         """
-        code = _report_error(error)
+        code = console.print_failure(error)
         console.progress_display.print_rentals()
         try:
             ending = self.build_ending(read_results(self.plan, self.lab, reused))
         except (ResultsError, OSError) as unreadable:
-            _report_error(unreadable)
+            console.print_failure(unreadable)
             return code
         advice = ending.advise(CONTINUE if isinstance(error, Interrupted) else REPAIR)
         if not advice and not self.flags.quick:
@@ -245,15 +245,6 @@ class RunReport:
 
     def _is_article(self) -> bool:
         return article.is_bundled_text(self.lab.claims.text)
-
-
-def _report_error(error: Interrupted | LabError | OSError) -> int:
-    """Print an error, and return its exit code."""
-    if isinstance(error, OSError):
-        console.print_error(explain_os_error(error))
-        return EXIT_NODE
-    console.print_error(str(error))
-    return error.exit_code
 
 
 def _select_containing(analyses: Sequence[Analysis], readings: Sequence[Reading]) -> list[Analysis]:
