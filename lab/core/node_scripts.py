@@ -25,10 +25,10 @@ SETUP = {
 """The scripts that start and monitor the node of every stage, by distribution."""
 
 
-def read_scripts(folder: Path | None = None) -> dict[str, str]:
-    """Return the scripts of a folder by name, by default those in use. Backups and binary files are left out."""
+def read_scripts() -> dict[str, str]:
+    """Return the scripts in use by name. Backups and binary files are left out."""
     scripts = {}
-    for path in sorted((folder or FOLDER).glob("[!.#]*[!~]")):
+    for path in sorted(FOLDER.glob("[!.#]*[!~]")):
         if not path.is_file():
             continue
         try:

@@ -23,8 +23,6 @@ from lab.stages import by_name
 
 NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
 """These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
-UNDER_TEST = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
-"""The other recorded facts. They describe the release of Kubernetes, which is meant to differ between columns."""
 PARAMETER = "param/"
 MAX_VALUE_CHARS = 40
 NOT_RECORDED = "not recorded"

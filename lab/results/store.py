@@ -173,7 +173,6 @@ class Store:
         self,
         *,
         quick: bool = False,
-        cell: Cell | None = None,
         stage: str | None = None,
         on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
     ) -> list[Attempt]:
@@ -184,8 +183,6 @@ class Store:
         folders = [folder for folder in self._list_numbered(quick) if not _is_remnant(folder)]
         if stage is not None:
             folders = [folder for folder in folders if folder.parent.name == stage]
-        if cell is not None:
-            folders = [folder for folder in folders if folder.parent.parent.name == cell.name]
         attempts = []
         for folder in folders:
             try:
@@ -237,11 +234,11 @@ class Store:
         folder = self._get_folder(record["options"]["quick"])
         write_atomically(folder / "_runs" / run_id / f"{name}.json", format_json(record))
 
-    def records(self, run_id: str = "*") -> list[JSON]:
-        """Load the records of one or all runs, oldest first. They only feed estimates, so damaged ones are skipped."""
+    def records(self) -> list[JSON]:
+        """Load the records of all runs, oldest first. They only feed estimates, so damaged ones are skipped."""
         paths: list[Path] = []
         for quick in (False, True):
-            paths += self._get_folder(quick).glob(f"_runs/{run_id}/[!.]*.json")
+            paths += self._get_folder(quick).glob("_runs/*/[!.]*.json")
         paths.sort(key=lambda path: (path.parent.name, path.name))
         records = []
         for path in paths:

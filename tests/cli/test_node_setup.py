@@ -12,7 +12,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, Environment
 from lab.kubernetes.node_facts import KERNEL_LACKS
-from lab.results.contrast import NODE_SOFTWARE, UNDER_TEST
+from lab.results.contrast import NODE_SOFTWARE
 from lab.results.identity import node_setup, revisions
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend
@@ -165,7 +165,9 @@ def test_other_software_shares_a_table_with_a_warning(machine, node, bisect, cap
 
 def test_every_recorded_fact_separates_or_warns_or_is_under_test():
     for attempt in bundled_results.list_attempts():
-        assert attempt.environment.shown.keys() <= {*NODE_SOFTWARE, *UNDER_TEST}
+        # The other facts describe the release of Kubernetes, which is meant to differ between columns.
+        under_test = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
+        assert attempt.environment.shown.keys() <= {*NODE_SOFTWARE, *under_test}
 
 
 def test_an_attempt_records_its_revision(machine):

@@ -38,7 +38,7 @@ def begin(store, *, quick=False, shown=(), scratch=None):
 def test_an_attempt_round_trips_and_passes_sha256sum(store):
     sealed = begin(store).seal()
 
-    (loaded,) = store.attempts(cell=CELL, stage="class")
+    (loaded,) = store.attempts(stage="class")
     assert loaded == sealed
     assert (loaded.cell, loaded.number, loaded.is_counted, loaded.raw()) == (CELL, 1, True, RAW)
     subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=loaded.path, check=True)
