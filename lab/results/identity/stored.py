@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from yaml import YAMLError
@@ -44,8 +45,18 @@ def describe_input_error(error: Exception) -> str:
     return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
 
 
-def _identify_stamp(attempt: Attempt, stamp: Stamp) -> Identity:
-    return identify_plan(stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
+def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> Identity:
+    """Return the identity of an attempt, with its inputs as they are in the stamp."""
+    identity = identify_plan(stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
+    missed_changes = list_missed_changes(attempt, experiment)
+    return replace(
+        identity,
+        stamp=mark_changes(identity.stamp, missed_changes),
+        settings=identity.settings or earlier.recover_settings(attempt, experiment),
+        setup=node_setup.read(attempt),
+        missed_changes=missed_changes,
+        is_legacy=attempt.claim_digests is None,
+    )
 
 
 def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
@@ -61,45 +72,23 @@ def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
 
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
     """Return what an attempt itself says about its identity."""
-    identity = _identify_stamp(attempt, attempt.stamp)
-    empty = make_empty_experiment(folder, error)
-    missed_changes = list_missed_changes(attempt, empty)
+    identity = _identify_stamp(attempt, attempt.stamp, make_empty_experiment(folder, error))
     # Releases differ in the built-in cases that a stage uses.
     built_in = {f"manifest/{name}" for name in HELPERS}
     inputs = {name: value for name, value in identity.inputs.inputs.items() if name not in built_in}
-    return Identity(
-        inputs=Stamp(inputs=inputs),
-        environment=identity.environment,
-        stamp=mark_changes(identity.stamp, missed_changes),
-        settings=identity.settings or earlier.recover_settings(attempt, empty),
-        setup=node_setup.read(attempt),
-        missed_changes=missed_changes,
-        is_legacy=attempt.claim_digests is None,
-        is_edited=True,
-        experiment_error=error,
-    )
+    return replace(identity, inputs=Stamp(inputs=inputs), is_edited=True, experiment_error=error)
 
 
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     current = _hash_today(attempt, experiment)
-    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current))
+    identity = _identify_stamp(attempt, earlier.complete_stamp(attempt, current), experiment)
     manifests = {}
     for name, digest in current.items():
         if name.removeprefix("manifest/") in experiment.cases:
             manifests[name] = digest
     stored = earlier.update_digests(identity.inputs.inputs, manifests, attempt, experiment)
-    missed_changes = list_missed_changes(attempt, experiment)
-    return Identity(
-        inputs=Stamp(inputs=stored),
-        environment=identity.environment,
-        stamp=mark_changes(identity.stamp, missed_changes),
-        settings=identity.settings or earlier.recover_settings(attempt, experiment),
-        setup=node_setup.read(attempt),
-        missed_changes=missed_changes,
-        is_legacy=attempt.claim_digests is None,
-        is_edited=not earlier.has_digests(stored, manifests),
-    )
+    return replace(identity, inputs=Stamp(inputs=stored), is_edited=not earlier.has_digests(stored, manifests))
 
 
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
