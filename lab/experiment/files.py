@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
-from lab.experiment.cases import HELPERS
+from lab.experiment.cases import HELPERS, Case
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.pods import build_pod, select_metadata
@@ -42,16 +42,11 @@ _SERVER_METADATA = (
 
 @dataclass(kw_only=True)
 class Manifests:
-    """The pod specs, their labels and annotations, and the other objects of a directory, by name."""
+    """The pods and the other objects of a directory, by name."""
 
-    pods: dict[str, JSON] = field(default_factory=dict)
-    metadata: dict[str, JSON] = field(default_factory=dict)
+    pods: dict[str, Case] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
     kinds: dict[str, str] = field(default_factory=dict)
-    namespaces: dict[str, str] = field(default_factory=dict)
-    origins: dict[str, str] = field(default_factory=dict)
-    locations: dict[str, tuple[str, int]] = field(default_factory=dict)
-    new_volumes: dict[str, tuple[str, ...]] = field(default_factory=dict)
     replicated: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
     mistakes: dict[str, list[str]] = field(default_factory=dict)
@@ -90,13 +85,17 @@ def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> 
 
 def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Callable[[Workload], JSON]) -> None:
     spec, metadata = _read_pod(item, kind, name, build)
-    manifests.pods[name] = spec
-    manifests.metadata[name] = metadata
+    line = item.first_line or 1
+    manifests.pods[name] = Case(
+        name=name,
+        spec=spec,
+        metadata=metadata,
+        written_namespace=str(item.value["metadata"].get("namespace") or ""),
+        origin=f"{kind} {name} ({item.file}:{line})",
+        location=(item.file, line),
+        new_volumes=list_new_volumes(item.value),
+    )
     manifests.kinds[name] = kind
-    manifests.namespaces[name] = str(item.value["metadata"].get("namespace") or "")
-    manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
-    manifests.locations[name] = (item.file, item.first_line or 1)
-    manifests.new_volumes[name] = list_new_volumes(item.value)
     mistakes = list_pod_mistakes(spec)
     manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
     if count := _describe_count(item.value):

@@ -109,7 +109,8 @@ def restore_pods(folder: Path, cases: Mapping[str, Case], build: Callable[[Workl
     manifests = read_folder(folder / "manifests", build)
     restored = dict(cases)
     for name in manifests.pods.keys() & cases.keys():
-        restored[name] = structs.replace(cases[name], spec=manifests.pods[name], metadata=manifests.metadata[name])
+        pod = manifests.pods[name]
+        restored[name] = structs.replace(cases[name], spec=pod.spec, metadata=pod.metadata)
     return restored
 
 

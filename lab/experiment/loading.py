@@ -6,6 +6,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from msgspec import structs
+
 from lab.core.bundled import BUNDLED
 from lab.core.model import JSON, UsageError, sha256_json
 from lab.experiment import legacy
@@ -158,19 +160,10 @@ def _find_secured_namespaces(manifests: Manifests, data: JSON) -> frozenset[str]
 
 
 def _build_cases(manifests: Manifests, secured: frozenset[str]) -> dict[str, Case]:
-    cases = {}
-    for name, spec in manifests.pods.items():
-        namespace = manifests.namespaces[name]
-        cases[name] = Case(
-            name=name,
-            spec=spec,
-            metadata=manifests.metadata[name],
-            written_namespace=namespace,
-            security_namespace=namespace if namespace in secured else "",
-            origin=manifests.origins[name],
-            location=manifests.locations[name],
-            new_volumes=manifests.new_volumes[name],
-        )
+    cases = dict(manifests.pods)
+    for name, case in manifests.pods.items():
+        if case.written_namespace in secured:
+            cases[name] = structs.replace(case, security_namespace=case.written_namespace)
     for name, objects in manifests.objects.items():
         cases[name] = Case(template="", objects=tuple(objects))
     return cases
