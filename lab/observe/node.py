@@ -42,7 +42,7 @@ class ObservedCgroup:
 
     files: Files = field(default_factory=lambda: dict.fromkeys(FILES))
     more: Mapping[str, AdditionalFile] = field(default_factory=dict)
-    source: str = ""
+    source: RawLine = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +54,7 @@ class ObservedContainer:
     cgroup: ObservedCgroup
     oom_score_adjs: tuple[int, ...]
     oom_score: int | None
-    oom_source: str
+    oom_source: RawLine
     expected: Files
 
     @property
@@ -102,15 +102,6 @@ class ObservedPod:
         """Return the ``file:line`` of a field in the pod list, or an empty string."""
         return self.listed.source(*path) if self.listed else ""
 
-    def locate_termination_message(self, name: str) -> RawLine:
-        """Return the ``file:line`` of the status with an init container's termination message, or an empty string."""
-        if self.listed is None:
-            return ""
-        for container in self.listed.containers:
-            if container.name == name and container.termination_message:
-                return self.source(*container.path)
-        return ""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSnapshot:
@@ -122,16 +113,6 @@ class NodeSnapshot:
     behaviour: Behaviour
     container_formula: str
     has_reserved_memory: bool = False
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _NodeOutput:
-    """What the node scripts read. ``extra`` holds the additional files by cgroup and name."""
-
-    levels: Sequence[Record]
-    processes: Sequence[Record]
-    extra: Mapping[str, Mapping[str, AdditionalFile]]
-    inside: Sequence[Record]
 
 
 def detect_behaviour(raw: Raw) -> Behaviour:
@@ -153,22 +134,20 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json", counts_as_written=OldRule.WRITTEN_RESTARTS in raw)
     records = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
     records = add_sources(records, f"{prefix}cgroups.jsonl")
-    output = _NodeOutput(
-        levels=filter_by_kind(records, "level"),
-        processes=filter_by_kind(records, "process"),
-        extra=_parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt"),
-        inside=parse_inside(raw.get(INSIDE_FILE), prefix + INSIDE_FILE),
-    )
+    extra = _parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt")
+    for level in filter_by_kind(records, "level"):
+        level["more"] = extra.get(level["path"], {})
+    inside = parse_inside(raw.get(INSIDE_FILE), prefix + INSIDE_FILE)
 
     listed = {pod.name: pod for pod in all_pods if pod.is_measured}
     names_on_node = [record["pod"] for record in records if record.get("pod")]
     pods = {}
     for name in [*listed, *names_on_node]:
         if name not in pods:
-            pods[name] = _observe_pod(name, listed.get(name), output, behaviour, node)
+            pods[name] = _observe_pod(name, listed.get(name), records, inside, behaviour, node)
     return NodeSnapshot(
         pods=pods,
-        parents=_observe_parents(output),
+        parents=_observe_parents(records),
         parents_expected=_compute_parent_weights(all_pods, facts.cpus * 1000 - _compute_reserved_milli(config)),
         behaviour=behaviour,
         container_formula=f"{node.formula.name} (runc {facts.runc})",
@@ -177,20 +156,25 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
 
 
 def _observe_pod(
-    name: str, pod: ListedPod | None, output: _NodeOutput, behaviour: Behaviour, node: NodeRules
+    name: str,
+    pod: ListedPod | None,
+    records: Sequence[Record],
+    inside: Sequence[Record],
+    behaviour: Behaviour,
+    node: NodeRules,
 ) -> ObservedPod:
-    levels = [record for record in output.levels if record["pod"] == name]
-    processes = [record for record in output.processes if record["pod"] == name]
+    levels = [record for record in filter_by_kind(records, "level") if record["pod"] == name]
+    processes = [record for record in filter_by_kind(records, "process") if record["pod"] == name]
     level = next((record for record in levels if record["level"] == "pod"), None)
     path = level["path"] if level else None
-    cgroup = _parse_cgroup(level, output.extra)
+    cgroup = _parse_cgroup(level)
     if pod is None:
         return ObservedPod(name=name, listed=None, path=path, cgroup=cgroup, containers=(), expected=None)
 
     expected = compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node)
     containers = []
     for container, branch in zip(pod.containers, expected.branches, strict=True):
-        containers.append(_observe_container(container, branch.files, levels, processes, output.extra))
+        containers.append(_observe_container(pod, container, branch.files, levels, processes))
     return ObservedPod(
         name=name,
         listed=pod,
@@ -198,16 +182,16 @@ def _observe_pod(
         cgroup=cgroup,
         containers=tuple(containers),
         expected=expected,
-        inside=observe_inside(pod, output.inside),
+        inside=observe_inside(pod, inside),
     )
 
 
-def _observe_parents(output: _NodeOutput) -> dict[str, ObservedCgroup]:
+def _observe_parents(records: Sequence[Record]) -> dict[str, ObservedCgroup]:
     parents = {}
-    for record in output.levels:
+    for record in filter_by_kind(records, "level"):
         if record["level"] == "parent":
             name = record["path"].rsplit("/", 1)[1]
-            parents[name] = _parse_cgroup(record, output.extra)
+            parents[name] = _parse_cgroup(record)
     return parents
 
 
@@ -309,32 +293,26 @@ def _parse_files(contents: Mapping[str, str | None]) -> Files:
     return files
 
 
-def _parse_cgroup(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> ObservedCgroup:
+def _parse_cgroup(record: Record | None) -> ObservedCgroup:
     if record is None:
         return ObservedCgroup()
-    return ObservedCgroup(
-        files=_parse_files(record["files"]),
-        more=extra.get(record["path"], {}),
-        source=record["source"],
-    )
+    return ObservedCgroup(files=_parse_files(record["files"]), more=record["more"], source=record["source"])
 
 
 def _observe_container(
-    container: Container,
-    expected: Files,
-    levels: Sequence[Record],
-    processes: Sequence[Record],
-    extra: Mapping[str, Mapping[str, Any]],
+    pod: ListedPod, container: Container, expected: Files, levels: Sequence[Record], processes: Sequence[Record]
 ) -> ObservedContainer:
     """Collect a container's values. An init container reports them in its termination message."""
     container_id = container.status.id
     if container.termination_message:
         lines = container.termination_message.splitlines()
         reported = dict(line.split(" ", 1) for line in lines if " " in line)
-        cgroup = ObservedCgroup(files=_parse_files(reported))
-        tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
+        cgroup = ObservedCgroup(files=_parse_files(reported), source=pod.source(*container.path))
+        tasks: list[Record] = [
+            {"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None, "source": cgroup.source}
+        ]
     elif container_id:
-        cgroup = _parse_cgroup(_find_container_level(container_id, levels), extra)
+        cgroup = _parse_cgroup(_find_container_level(container_id, levels))
         tasks = [task for task in processes if container_id in (task["cgroup"] or "")]
     else:
         cgroup = ObservedCgroup()
@@ -346,7 +324,7 @@ def _observe_container(
         cgroup=cgroup,
         oom_score_adjs=tuple(_list_numbers(tasks, "oom_score_adj")),
         oom_score=max(scores, default=None),
-        oom_source=str(tasks[0].get("source", "")) if tasks else "",
+        oom_source=tasks[0]["source"] if tasks else "",
         expected=expected,
     )
 

@@ -26,7 +26,7 @@ from lab.stages.common.collecting import inside
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.values.declarations import Collection, Field, Record, Scalar
-from lab.stages.common.values.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
+from lab.stages.common.values.pod_values import CGROUP, POD, PODS, convert_file
 from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table, TableSubject, Tone, format_known, label_pods
 
 ALL_PODS = "kubepods.slice"
@@ -75,14 +75,10 @@ def find_mismatches(node: NodeSnapshot) -> list[str] | None:
     return list_mismatches(node.pods.values())
 
 
-def _select_parents(node: NodeSnapshot) -> dict[str, Cgroup]:
-    return {name: Cgroup(cgroup) for name, cgroup in node.parents.items()}
-
-
 RECORD = Record[NodeSnapshot](
     [
         PODS,
-        Collection("parents", CGROUP, _select_parents, "slice"),
+        Collection("parents", CGROUP, lambda node: node.parents, "slice"),
         Field("mismatches", find_mismatches),
     ]
 )
@@ -140,7 +136,7 @@ def _iter_files(
     independent: Sequence[str] = (),
 ) -> Iterator[Entry]:
     """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
-    for value in CGROUP.list_values(Cgroup(cgroup), key=owner):
+    for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label
         is_default = file in defaults and cgroup.files[file] in (None, *defaults[file])
         file_tone: Tone = tone if file in FILES and file not in independent else ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
@@ -36,18 +35,6 @@ COUNTER = Rule(is_sampled=True, is_cumulative=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Cgroup:
-    """A cgroup. ``find_report`` locates the values that a container reported itself, because its cgroup is gone."""
-
-    observed: ObservedCgroup
-    find_report: Callable[[], RawLine] = lambda: ""
-
-    def locate(self) -> RawLine:
-        """Return the source of its files."""
-        return self.observed.source or self.find_report()
-
-
-@dataclass(frozen=True, slots=True)
 class PodContainer:
     """A container with its pod."""
 
@@ -64,18 +51,13 @@ class PodContainer:
         """The start of its quantities, which omits the name of a pod's only container."""
         return "container" if len(self.pod.containers) == 1 else f"container {self.name}"
 
-    @property
-    def cgroup(self) -> Cgroup:
-        """The cgroup of the container."""
-        return Cgroup(self.observed.cgroup, partial(self.pod.locate_termination_message, self.name))
-
     def name_process_value(self, name: str) -> str:
         """Return the quantity of a value of its processes, which has no title in a pod's only container."""
         return name if len(self.pod.containers) == 1 else f"{self.title} {name}"
 
     def locate_processes(self) -> RawLine:
         """Return the source of the values of its processes."""
-        return self.observed.oom_source or self.pod.locate_termination_message(self.name)
+        return self.observed.oom_source
 
 
 def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
@@ -99,20 +81,20 @@ def name_file(file: str) -> str:
     return file.replace(".", "_")
 
 
-def _declare_file(file: str) -> Field[Cgroup]:
+def _declare_file(file: str) -> Field[ObservedCgroup]:
     convert = partial(convert_file, file)
     return Field(
         name_file(file),
-        lambda cgroup: cgroup.observed.files[file],
-        Cgroup.locate,
+        lambda cgroup: cgroup.files[file],
+        lambda cgroup: cgroup.source,
         quantity=file,
         rule=SETTING,
         convert=convert,
     )
 
 
-def _declare_additional_file(name: str) -> Field[Cgroup]:
-    return Field(name, lambda cgroup: cgroup.observed.more[name], rule=_choose_rule(name))
+def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
+    return Field(name, lambda cgroup: cgroup.more[name], rule=_choose_rule(name))
 
 
 def _choose_rule(file: str) -> Rule:
@@ -143,8 +125,8 @@ def _read_expected(pod: ObservedPod) -> dict[str, Any] | None:
     }
 
 
-def _select_first_cgroup(pod: ObservedPod) -> Cgroup:
-    return Cgroup(pod.first.cgroup if pod.first else ObservedCgroup())
+def _select_first_cgroup(pod: ObservedPod) -> ObservedCgroup:
+    return pod.first.cgroup if pod.first else ObservedCgroup()
 
 
 def _list_first_oom_score_adjs(pod: ObservedPod) -> list[int]:
@@ -156,10 +138,10 @@ def select_containers(pod: ObservedPod) -> dict[str, PodContainer]:
     return {container.name: PodContainer(pod, container) for container in pod.containers}
 
 
-CGROUP_FILES = Record[Cgroup](
+CGROUP_FILES = Record[ObservedCgroup](
     [
         *map(_declare_file, FILES),
-        FieldPerKey("file", lambda cgroup: cgroup.observed.more, _declare_additional_file),
+        FieldPerKey("file", lambda cgroup: cgroup.more, _declare_additional_file),
     ]
 )
 CGROUP = replace(CGROUP_FILES, locate=locate_by_title("{}"))
@@ -167,7 +149,7 @@ CGROUP = replace(CGROUP_FILES, locate=locate_by_title("{}"))
 CONTAINER = Record[PodContainer](
     [
         Field("kind", lambda item: item.observed.kind, rule=NOT_COMPARED),
-        Include(CGROUP_FILES, lambda item: item.cgroup),
+        Include(CGROUP_FILES, lambda item: item.observed.cgroup),
         # The number of processes varies between runs.
         Field(
             "oom_score_adj_all",
@@ -256,7 +238,7 @@ POD_ITSELF = Record[ObservedPod](
         Alias(Field("class", lambda pod: pod.status_class)),
         Alias(Field("path", lambda pod: pod.path)),
         Field("", lambda pod: pod.slice, lambda pod: pod.cgroup.source, quantity="slice", rule=SETTING),
-        Nested("pod", CGROUP, lambda pod: Cgroup(pod.cgroup)),
+        Nested("pod", CGROUP, lambda pod: pod.cgroup),
         Alias(Nested("container", CGROUP, _select_first_cgroup)),
         Alias(Field("oom_score_adj_all", _list_first_oom_score_adjs)),
         Alias(Field("oom_score_adj", lambda pod: pod.first.oom_score_adj if pod.first else None)),
