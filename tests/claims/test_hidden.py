@@ -183,10 +183,15 @@ def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_tex
     assert min(verdicts[Verdict.HELD], verdicts[Verdict.FALSIFIED]) > 30
 
 
-def read_log(lines):
-    """Return what claims read of a log, of which only the last lines are in the tail."""
+def parse_log(lines):
+    """Return a log, of which only the last lines are in the tail."""
     records = [{"text": text, "line": line, "tail": len(lines) - line <= TAIL_LINES} for line, text in enumerate(lines)]
-    log = ContainerLog.from_records(records, TextReader())
+    return ContainerLog.from_records(records, TextReader())
+
+
+def read_log(lines):
+    """Return what claims read of such a log."""
+    log = parse_log(lines)
     return {"log": log.view, "log_tail": log.join_tail()}
 
 
@@ -227,7 +232,7 @@ def test_only_a_line_that_can_have_reached_the_limit_counts_as_cut():
 
 
 def test_repetitions_do_not_agree_just_because_their_masks_do():
-    container = WatchedContainer(log_view=read_log([f"url=db://{MASK}", "n=1"])["log"])
+    container = WatchedContainer(log=parse_log([f"url=db://{MASK}", "n=1"]))
     run = {"web": WatchedPod(containers={"app": container})}
     view = WATCH.build_view(Watched(runs=[run, run], duration_s=1, is_user_mode=False, loads=[]))
     assert "key user of Secret db" in evaluate("'db' in pods.web.containers.app.log.url", **view).reason

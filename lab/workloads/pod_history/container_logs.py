@@ -17,7 +17,7 @@ from lab.core.partial_text import (
     get_visible_start,
 )
 from lab.observe.inside import Sourced
-from lab.observe.lines import Record, parse_records
+from lab.observe.lines import Record, add_sources, parse_records
 
 LOGS_FILE = "logs.jsonl"
 TAIL_LINES = 50
@@ -35,23 +35,23 @@ _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerLog:
-    """The log of one instance: the last value of every name with the number of its record, and the last lines.
+    """The log of one instance: the last value of every name with its source, and the last lines.
 
     In ``values``, a masked or cut value is None. ``view`` has what claims can still know about it.
     """
 
-    values: Mapping[str, float | str | None]
+    values: dict[str, Sourced]
     view: Mapping[str, float | str | UnknownPart]
-    value_lines: Mapping[str, int]
     tail: Sequence[str]
+    source: str
     lacks_earlier_lines: bool = False
     """Whether the log has, or may have, lines before the tail."""
 
     @classmethod
-    def from_records(cls, records: Sequence[Record], reader: TextReader) -> ContainerLog:
-        """Read the "log" records of a node script."""
+    def from_records(cls, records: Sequence[Record], reader: TextReader, source: str = "") -> ContainerLog:
+        """Read the "log" records of a node script. ``source`` is that of their instance."""
         view: dict[str, float | str | UnknownPart] = {}
-        value_lines = {}
+        sources = {}
         tail = []
         for record in records:
             line = reader.read_message(record["text"])
@@ -61,17 +61,17 @@ class ContainerLog:
             unknown = find_unknown_part(line)
             if match := _ASSIGNMENT.match(start):
                 view[match[1]] = _read_partial_value(line, unknown) if unknown else _parse_value(match[2].strip())
-                value_lines[match[1]] = record["line"]
+                sources[match[1]] = record.get("source", "")
             elif unknown and _NAME_START.fullmatch(start):
                 # The unknown part may hold the rest of a name and a newer value.
                 # A line before the tail has a name of its own.
                 replaced = [name for name in view if name.startswith(start) and record["tail"]]
                 view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], unknown)
-        if len(value_lines) >= MAX_NAMES:
+        if len(sources) >= MAX_NAMES:
             view[UNKNOWN_KEYS] = _MORE_NAMES
-        values = {name: _drop_hidden(view[name]) for name in value_lines}
+        values = {name: Sourced(_drop_hidden(view[name]), sources[name]) for name in sources}
         is_cut = _lacks_earlier_lines(records, reader)
-        return cls(values=values, view=view, value_lines=value_lines, tail=tail, lacks_earlier_lines=is_cut)
+        return cls(values=values, view=view, tail=tail, source=source, lacks_earlier_lines=is_cut)
 
     def join_tail(self) -> str:
         """Return the last lines as one text, which starts with an unknown part if that is not the whole log."""
@@ -114,37 +114,17 @@ def _parse_value(text: str) -> float | str:
     return text
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Instance:
-    """One run of a container. Its first record is at ``line`` of ``file``."""
-
-    file: str
-    line: int
-    log: ContainerLog
-
-    def locate(self) -> str:
-        """Return the source of the log."""
-        return f"{self.file}:{self.line}"
-
-    def read_values(self) -> dict[str, Sourced]:
-        """Return the values that the container printed, with their sources."""
-        values = {}
-        for name, value in self.log.values.items():
-            values[name] = Sourced(value, f"{self.file}:{self.log.value_lines[name]}")
-        return values
-
-
-def parse_logs(file: str, text: str, reader: TextReader) -> dict[str, dict[str, list[Instance]]]:
-    """Parse the output of pod_logs.py. Return the instances by pod UID and container, the newest last."""
+def parse_logs(file: str, text: str, reader: TextReader) -> dict[str, dict[str, list[ContainerLog]]]:
+    """Parse the output of pod_logs.py. Return the logs by pod UID and container, the newest last."""
     sections: list[list[Record]] = []
-    for record in parse_records(text, "pod-logs"):
+    for record in add_sources(parse_records(text, "pod-logs"), file):
         if record["kind"] == "instance":
             sections.append([record])
         elif record["kind"] == "log":
             sections[-1].append(record)
-    pods: dict[str, dict[str, list[Instance]]] = {}
+    pods: dict[str, dict[str, list[ContainerLog]]] = {}
     for header, *lines in sections:
         containers = pods.setdefault(header["uid"], {})
-        instance = Instance(file=file, line=header["line"], log=ContainerLog.from_records(lines, reader))
-        containers.setdefault(header["container"], []).append(instance)
+        log = ContainerLog.from_records(lines, reader, header["source"])
+        containers.setdefault(header["container"], []).append(log)
     return pods

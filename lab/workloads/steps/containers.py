@@ -11,7 +11,7 @@ from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.workloads.pod_history.container_logs import Instance
+from lab.workloads.pod_history.container_logs import ContainerLog
 from lab.workloads.pod_history.containers import (
     ContainerRecord,
     Run,
@@ -33,8 +33,8 @@ class Ending:
     source: RawLine
     terminations: Mapping[str, Event]
     oom_kills: Sequence[Event]
-    logs: Mapping[str, Sequence[Instance]]
-    """The last instances of every container that has one, the newest last. Only pods with real images have logs."""
+    logs: Mapping[str, Sequence[ContainerLog]]
+    """The logs of the last instances of every container, the newest last. Only pods with real images have logs."""
     starvation: Starvation | None = None
     """The evidence that the node may have delayed the shutdown."""
     program_starvation: Starvation | None = None
@@ -46,7 +46,7 @@ class StepContainer(ContainerRecord):
     """A container after a step. It has no status if its pod no longer exists."""
 
     termination: Event | None
-    logs: Sequence[Instance] | None
+    logs: Sequence[ContainerLog] | None
     locate_in_status: Callable[..., RawLine] = lambda *path: ""
 
     def locate(self, name: str) -> RawLine:

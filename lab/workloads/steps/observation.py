@@ -378,7 +378,7 @@ def _read_time_s(files: Raw) -> float:
 def _find_endings(
     listed: Mapping[str, ListedPod],
     timeline: Timeline,
-    logs: Mapping[str, Mapping[str, Sequence[container_logs.Instance]]],
+    logs: Mapping[str, Mapping[str, Sequence[container_logs.ContainerLog]]],
     waits: Waits,
 ) -> dict[str, Ending]:
     """Return the ending of the newest pod of every name, even if it no longer exists."""

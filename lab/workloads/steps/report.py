@@ -194,7 +194,7 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
         if pod.listed.status.restarts or not pod.listed.status.is_ready:
             for instances in pod.ending.logs.values():
                 for instance in instances:
-                    log += instance.log.tail
+                    log += instance.tail
         if pod.container_starvation:
             yield name, f"its probes and its start say nothing, because {pod.container_starvation.describe()}"
         spec = pod.listed.spec

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -32,7 +32,7 @@ from lab.stages.common.values.declarations import (
     locate_pod,
 )
 from lab.workloads.pod_history import container_values
-from lab.workloads.pod_history.container_logs import Instance
+from lab.workloads.pod_history.container_logs import ContainerLog
 from lab.workloads.pod_history.containers import sum_restarts
 from lab.workloads.pod_history.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.workloads.steps.containers import Ending, StepContainer, read_gone_containers
@@ -151,10 +151,6 @@ def _view_rejected(state: Snapshot) -> list[str] | UnknownPart:
     return list(_list_pods(state, Kind.REJECTED))
 
 
-def _view_log(instance: Instance) -> Mapping[str, Any]:
-    return instance.log.view
-
-
 def _declare_stream(name: str, stream: str, select: Callable[[CommandResult], str]) -> Field[StepResult]:
     """Claims read what is visible of a masked or cut stream. Reports leave it out, because two may only look equal."""
 
@@ -217,14 +213,14 @@ EVENTS = Record[PodEvents](
     ]
 )
 
-NEWEST_LOG = Record[Instance](
+NEWEST_LOG = Record[ContainerLog](
     [
-        Field("log", Instance.read_values, table_order=4, view=_view_log),
-        Field("log_tail", lambda instance: instance.log.join_tail(), Instance.locate, rule=NOT_COMPARED),
+        Field("log", lambda log: log.values, table_order=4, view=lambda log: log.view),
+        Field("log_tail", ContainerLog.join_tail, lambda log: log.source, rule=NOT_COMPARED),
     ]
 )
-PREVIOUS_LOG = Record[Instance]([Field("previous_log", Instance.read_values, view=_view_log)])
-LOGS = Record[Sequence[Instance]](
+PREVIOUS_LOG = Record[ContainerLog]([Field("previous_log", lambda log: log.values, view=lambda log: log.view)])
+LOGS = Record[Sequence[ContainerLog]](
     [
         Include(NEWEST_LOG, lambda instances: instances[-1] if instances else None),
         Include(PREVIOUS_LOG, lambda instances: instances[-2] if len(instances) > 1 else None),

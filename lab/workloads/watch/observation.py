@@ -6,7 +6,6 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from lab.core.partial_text import UnknownPart
 from lab.kubernetes.client.status import Status
 from lab.manifest.workloads import Object, list_containers, list_mappings
 from lab.observe.events import Hook, Probe
@@ -16,6 +15,7 @@ from lab.rules.defaults import read_pod
 from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
 from lab.stages.common.admissions.records import Admission
 from lab.stages.common.other_work.contention import MachineLoad
+from lab.workloads.pod_history.container_logs import ContainerLog
 from lab.workloads.pod_history.containers import ContainerRecord
 from lab.workloads.pod_history.downward_api import find_node_sized_variables
 from lab.workloads.pod_history.timeline import Event, Kind
@@ -65,10 +65,8 @@ class WatchedContainer(ContainerRecord):
     hook_output: str = ""
     """What the kubelet said about its failed postStart hook."""
     usage: Usage = Usage()
-    log: Mapping[str, float | str | None] | None = None
-    log_view: Mapping[str, float | str | UnknownPart] | None = None
+    log: ContainerLog | None = None
     tail: Sequence[str] | None = None
-    log_tail: str | None = None
     sources: Mapping[str, RawLine] = field(default_factory=dict)
     restart_policy: str = "Always"
     open_probes: Sequence[OpenProbe] = ()

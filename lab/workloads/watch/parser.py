@@ -13,7 +13,7 @@ from lab.core.partial_text import TextReader
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
-from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
@@ -115,10 +115,10 @@ def build_preview(pods: Sequence[JSON], events: str, history: History, now_s: fl
 
 class _Window:
     def __init__(self, raw: Raw, number: int, neighbour: str | None, waits: Waits) -> None:
-        self._file = f"watch-{number}.jsonl"
+        file = f"watch-{number}.jsonl"
         self._reader = TextReader.from_raw(raw)
         pods_file = f"pods-{number}.json"
-        self._records = parse_records(raw[self._file], "pod-watch")
+        self._records = add_sources(parse_records(raw[file], "pod-watch"), file)
         self._api_events = parse_api_events(raw[f"events-{number}.json"])
         self._warnings = [event for event in self._api_events if event.is_warning]
         cgroups = [record for record in self._select("cgroup") if record.get("id")]
@@ -253,9 +253,6 @@ class _Window:
         records = filter_by_kind(self._records, kind)
         return [record for record in records if fields.items() <= record.items()]
 
-    def _locate(self, record: Record) -> str:
-        return f"{self._file}:{record['line']}"
-
     def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
         limit = parse_memory_bytes(_get_limits(spec).get("memory", "0"))
         usage = Usage(limit_mib=round(limit / MIB, 1) if limit else None)
@@ -277,7 +274,7 @@ class _Window:
             periods=add("nr_periods"),
             oom_kills=add("oom_kill"),
             is_exact=len(records) >= instances and all(record["final"] for record in records),
-            source=self._locate(highest),
+            source=highest["source"],
             cpu_s=None if usage_usec is None else usage_usec / 1e6,
         )
 
@@ -297,7 +294,9 @@ class _Window:
         instance = instances[0] if instances else None
         run = _read_run(instance) if instance else None
         usage = self._read_usage(pod, container.spec, (restarts or 0) + 1)
-        log = ContainerLog.from_records(self._select("log", id=instance_id), self._reader)
+        log = None
+        if instance:
+            log = ContainerLog.from_records(self._select("log", id=instance_id), self._reader, instance["source"])
         return WatchedContainer(
             kind=container.kind,
             phase=phase,
@@ -309,12 +308,10 @@ class _Window:
             hook_output=self._find_hook_output(pod, container.name),
             run_s=run.duration_s if termination and run else None,
             usage=usage,
-            log=log.values if instance else None,
-            log_view=log.view if instance else None,
-            tail=log.tail if instance else None,
-            log_tail=log.join_tail() if instance else None,
+            log=log,
+            tail=log.tail if log else None,
             status=status,
-            sources=self._locate_values(pod, container, instance, log, termination),
+            sources=self._locate_values(pod, container, instance, termination),
             events=_add_counted_kill(pod, container.name, events, usage),
             starvation=starvation,
             timing_starvation=find_timing_starvation(run, self._waits),
@@ -373,12 +370,11 @@ class _Window:
         return ContainerPhase.TERMINATED if status.state.terminated else ContainerPhase.WAITING
 
     def _locate_values(
-        self, pod: ListedPod, container: Container, instance: Record | None, log: ContainerLog, end: Event | None
+        self, pod: ListedPod, container: Container, instance: Record | None, end: Event | None
     ) -> dict[str, RawLine]:
         path = container.path
         key = "state" if container.status.state.terminated else "lastState"
         reason_source = pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state")
-        instance_source = self._locate(instance) if instance else ""
         sources = {
             "ready": pod.source(*path, "ready"),
             "restarts": pod.source(*path, "restartCount"),
@@ -386,13 +382,10 @@ class _Window:
             "ended": reason_source,
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "started": pod.source(*path, "started"),
-            "run_s": instance_source,
-            "instance": instance_source,
+            "run_s": instance["source"] if instance else "",
         }
         if end and container.status.last_termination.meaning.is_placeholder:
             sources["exit_code"] = end.source
-        for name, line in log.value_lines.items():
-            sources[f"log {name}"] = f"{self._file}:{line}"
         return sources
 
 

@@ -10,7 +10,6 @@ from typing import Any
 
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, UnknownPart, find_unknown_part
-from lab.observe.inside import Sourced
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import to_unknown_part
 from lab.stages.common.values.declarations import (
@@ -25,6 +24,7 @@ from lab.stages.common.values.declarations import (
     locate_repetition,
 )
 from lab.workloads.pod_history import container_values
+from lab.workloads.pod_history.container_logs import ContainerLog
 from lab.workloads.pod_history.containers import ContainerRecord, sum_restarts
 from lab.workloads.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
 
@@ -49,12 +49,9 @@ class WatchedPodContainer:
         return replace(self.watched, run_s=None) if self.pod.invalid else self.watched
 
     @property
-    def log(self) -> dict[str, Sourced] | None:
-        """The values that it logged, which may be timings."""
-        if self.pod.invalid or self.watched.log is None:
-            return None
-        sources = self.watched.sources
-        return {name: Sourced(value, sources[f"log {name}"]) for name, value in self.watched.log.items()}
+    def log(self) -> ContainerLog | None:
+        """Its log, unless the values in it, which may be timings, are invalid."""
+        return None if self.pod.invalid else self.watched.log
 
 
 def _include(*fields: Field[ContainerRecord], table_order: int = 0) -> Include[WatchedPodContainer]:
@@ -68,10 +65,6 @@ def _check_starvation(pod: WatchedPod) -> UnknownPart | None:
 
 def _locate_usage(item: WatchedPodContainer) -> str:
     return item.watched.usage.source
-
-
-def _view_log(item: WatchedPodContainer) -> Mapping[str, Any] | None:
-    return None if item.pod.invalid else item.watched.log_view
 
 
 def _select_containers(pod: WatchedPod) -> dict[str, WatchedPodContainer]:
@@ -161,7 +154,13 @@ CONTAINER = Record[WatchedPodContainer](
             rule=SAMPLED,
             table_order=2,
         ),
-        Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2, view=_view_log),
+        Field(
+            "log",
+            lambda item: item.log and item.log.values,
+            applies=lambda item: item.log is not None,
+            table_order=2,
+            view=lambda item: item.log and item.log.view,
+        ),
     ],
     extras=[
         _include(replace(container_values.ENDED, rule=NOT_COMPARED), container_values.STARTED),
@@ -173,8 +172,8 @@ CONTAINER = Record[WatchedPodContainer](
         ),
         Field(
             "log_tail",
-            lambda item: item.watched.log_tail,
-            lambda item: item.watched.locate("instance"),
+            lambda item: item.watched.log and item.watched.log.join_tail(),
+            lambda item: item.watched.log.source if item.watched.log else "",
             rule=NOT_COMPARED,
         ),
     ],

@@ -29,10 +29,14 @@ def append(folder, restarts, text, pod="lab_web_u1"):
     return path
 
 
+def strip_sources(log):
+    return {name: item.value for name, item in log.values.items()}
+
+
 def read_values(script, capsys):
     script.main("print")
     pods = parse_logs("1-logs.jsonl", capsys.readouterr().out, TextReader())
-    return {uid: [instance.log.values for instance in containers["app"]] for uid, containers in pods.items()}
+    return {uid: [strip_sources(log) for log in containers["app"]] for uid, containers in pods.items()}
 
 
 def test_the_last_two_instances_of_the_labs_pods_are_read(script, tmp_path, capsys):
@@ -71,7 +75,7 @@ def test_the_limits_are_those_of_the_node_script(monkeypatch):
 @given(st.lists(st.tuples(NAMES, st.integers(-(10**9), 10**9)) | st.text().map(lambda text: f" {text}")))
 def test_every_name_has_its_last_value_whatever_surrounds_it(entries):
     texts = [entry if isinstance(entry, str) else f"{entry[0]}={entry[1]}" for entry in entries]
-    records = [{"text": text, "tail": True, "line": line} for line, text in enumerate(texts)]
+    records = [{"text": text, "tail": True, "source": line} for line, text in enumerate(texts)]
     log = ContainerLog.from_records(records, TextReader())
-    assert log.values == dict(entry for entry in entries if isinstance(entry, tuple))
-    assert all(texts[line] == f"{name}={log.values[name]}" for name, line in log.value_lines.items())
+    assert strip_sources(log) == dict(entry for entry in entries if isinstance(entry, tuple))
+    assert all(texts[item.source] == f"{name}={item.value}" for name, item in log.values.items())
