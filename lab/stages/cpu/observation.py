@@ -133,19 +133,19 @@ def _to_valid(window: Window) -> ValidWindow:
     return ValidWindow(pod=window.pod, cores=cores, usage=usage, source=source)
 
 
+def list_valid(shares: Shares, pod: str) -> list[ValidWindow]:
+    """Return the windows of a pod that count."""
+    return [window for window in select_valid(shares) if window and window.pod == pod]
+
+
 def group_cores(shares: Shares) -> dict[str, list[float]]:
     """Return the cores that every pod received in its valid windows."""
-    windows = [window for window in select_valid(shares) if window]
-    cores = {}
-    for name in shares.compare:
-        cores[name] = [window.cores for window in windows if window.pod == name]
-    return cores
+    return {name: [window.cores for window in list_valid(shares, name)] for name in shares.compare}
 
 
 def group_steal(shares: Shares) -> dict[str, list[float]]:
     """Return the steal time in the valid windows of every pod."""
-    windows = [window for window in select_valid(shares) if window]
-    return {name: [window.usage.steal for window in windows if window.pod == name] for name in shares.compare}
+    return {name: [window.usage.steal for window in list_valid(shares, name)] for name in shares.compare}
 
 
 def describe_pod_steal(shares: Shares) -> str:

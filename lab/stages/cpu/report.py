@@ -24,7 +24,14 @@ from lab.stages.common.values.tables import (
     label_pods,
 )
 from lab.stages.cpu import steal
-from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
+from lab.stages.cpu.observation import (
+    Shares,
+    compute_ratio,
+    group_cores,
+    is_complete,
+    list_valid,
+    select_valid,
+)
 from lab.stages.cpu.window import MIN_BUSY, WindowUsage
 from lab.stages.qos_class import choose_tone
 
@@ -95,23 +102,15 @@ def _read_request(shares: Shares, pod: str) -> float | None:
 
 
 def _choose_tone(shares: Shares, pod: str) -> Tone:
-    window = _find_first_valid(shares, pod)
-    return choose_tone(window.usage.target_class, shares.specs.get(pod)) if window else ""
-
-
-def _find_first_valid(shares: Shares, pod: str) -> ValidWindow | None:
-    for window in select_valid(shares):
-        if window and window.pod == pod:
-            return window
-    return None
+    windows = list_valid(shares, pod)
+    return choose_tone(windows[0].usage.target_class, shares.specs.get(pod)) if windows else ""
 
 
 def _list_weights(shares: Shares, labels: Labels) -> Table:
     entries = []
-    windows = [window for window in select_valid(shares) if window]
     for name in shares.compare:
         label = labels.get(name, name)
-        usages = [window.usage for window in windows if window.pod == name]
+        usages = [window.usage for window in list_valid(shares, name)]
         target_class = usages[0].target_class if usages else None
         neighbour_class = usages[0].neighbour_class if usages else None
         tone = _choose_tone(shares, name)
@@ -186,7 +185,7 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
 
 def compute_fair_share(shares: Shares, pod: str) -> float | None:
     """Return the cores that an ideal scheduler would give the pod, from the weights in its first valid window."""
-    window = _find_first_valid(shares, pod)
+    window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
     names = ("burstable", "besteffort", "target-pod", "neighbour-pod")

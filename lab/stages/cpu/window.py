@@ -55,12 +55,10 @@ class WindowUsage:
     cores: Mapping[str, float | None]
     line: int
     seconds: float
-    samples: int
     longest_gap_s: float
     target_class: str | None
     weights: Mapping[str, str | None]
     weights_after: Mapping[str, str | None]
-    pods: Mapping[str, int]
     busy: float
     steal: float
     outside_pods: float | None
@@ -126,14 +124,12 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
         cores=cores,
         line=last["line"],
         seconds=round(seconds, 3),
-        samples=len(samples),
         longest_gap_s=_find_longest_gap(samples),
         target_class=cgroups.parse_qos_from_path(before["paths"]["target-pod"]),
         neighbour_class=cgroups.parse_qos_from_path(before["paths"].get("neighbour-pod", "")),
         demand=demand,
         weights=before["weights"],
         weights_after=after["weights"],
-        pods=after["pods"],
         busy=busy,
         steal=steal,
         outside_pods=_compute_outside_pods(times.working_s, seconds, cores.get("kubepods")),

@@ -99,9 +99,9 @@ VALID = measured()
 def test_the_measurements_of_a_window():
     assert parse_window(*make_files(), PARAMS) == (VALID, ())
     assert (VALID.cores, VALID.running) == ({**CORES, "idle": 0.0}, {"target": 1.0, "neighbour": 1.0})
-    assert (VALID.seconds, VALID.samples, VALID.line, VALID.longest_gap_s) == (4.0, 5, 7, 1.0)
+    assert (VALID.seconds, VALID.line, VALID.longest_gap_s) == (4.0, 7, 1.0)
     assert (VALID.busy, VALID.steal, VALID.outside_pods) == (1.0, 0.0, 0.0)
-    assert (VALID.target_class, VALID.pods) == ("Burstable", {"p": 1})
+    assert VALID.target_class == "Burstable"
     assert VALID.weights == VALID.weights_after == {"target-pod": "20"}
 
 
