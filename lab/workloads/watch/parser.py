@@ -166,7 +166,6 @@ class _Window:
         if any(container.has_failed_hook for container in containers.values()) and not pod.status.reason:
             problem = ""
         events = [event for event in self._events if event.uid == pod.uid]
-        start_period = _find_start_period(events)
         watched = WatchedPod(
             containers=containers,
             qos=pod.status.qos_class,
@@ -174,7 +173,6 @@ class _Window:
             status=pod.status,
             status_source=pod.source("status"),
             message=self._reader.read_message(pod.status.message),
-            ready_s=_compute_ready_s(start_period),
             in_hook=in_hook,
             shutdown=self._shutdowns.get(name),
             is_cpu_shared="cpu" in _get_limits(pod.spec),
@@ -186,7 +184,6 @@ class _Window:
             invalid=self._invalid,
             has_services=has_services,
             starvation=self._waits.find(self.start_s, self.end_s),
-            slow_start=self._waits.find(*start_period, pod.uid) if start_period else None,
             spec=pod.spec,
             created_s=find_creation_s(pod, self._script_start_s),
             end_s=self.end_s,
@@ -194,6 +191,11 @@ class _Window:
             is_final=pod.status.is_finished or self._is_blocked(pod),
             ignored_sub_paths=self._engine.list_ignored_sub_paths(pod.spec),
         )
+        started_s = watched.started_s
+        first_ready_s = watched.find_first_s(Kind.READY)
+        if started_s and first_ready_s:
+            slow_start = self._waits.find(started_s, first_ready_s, pod.uid)
+            watched = replace(watched, ready_s=max(0.0, first_ready_s - started_s), slow_start=slow_start)
         if not watched.has_trouble:
             return watched
         jvm_kills = explain_jvm_kills(self._engine, pod.spec, events)
@@ -432,20 +434,6 @@ def _add_counted_kill(pod: ListedPod, container: str, events: Sequence[Event], u
         return events
     kill = Event(kind=Kind.OOM_KILL, time_s=None, pod=pod.name, uid=pod.uid, container=container)
     return [kill, *events]
-
-
-def _find_start_period(events: Sequence[Event]) -> tuple[float, float] | None:
-    """Return when the first container started, and when the pod first became ready."""
-    starts = [event.time_s for event in events if event.kind is Kind.STARTED and event.time_s]
-    times = [event.time_s for event in events if event.kind is Kind.READY and event.time_s]
-    return (min(starts), min(times)) if times and starts else None
-
-
-def _compute_ready_s(period: tuple[float, float] | None) -> float | None:
-    if period is None:
-        return None
-    started_s, ready_s = period
-    return max(0.0, ready_s - started_s)
 
 
 def _has_run_throughout(pod: ListedPod | None) -> bool:
