@@ -48,7 +48,6 @@ class Wait:
     syntax: str
     pattern: str
     probe: Callable[[StageContext, tuple[str, ...], Baseline], tuple[bool, str]]
-    names_pod: bool = False
 
 
 def _read_statuses(ctx: StageContext) -> dict[str, Status]:
@@ -137,11 +136,11 @@ def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 
 WAITS = (
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
-    Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart, names_pod=True),
-    Wait(syntax="pod NAME started", pattern=r"pod (\S+) (started)", probe=_probe_pod, names_pod=True),
-    Wait(syntax="pod NAME gone", pattern=r"pod (\S+) (gone)", probe=_probe_pod, names_pod=True),
-    Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) (NotReady)", probe=_probe_pod, names_pod=True),
-    Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod, names_pod=True),
+    Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart),
+    Wait(syntax="pod NAME started", pattern=r"pod (\S+) (started)", probe=_probe_pod),
+    Wait(syntax="pod NAME gone", pattern=r"pod (\S+) (gone)", probe=_probe_pod),
+    Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) (NotReady)", probe=_probe_pod),
+    Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod),
     Wait(syntax="killed NUMBER", pattern=r"killed (\d+)", probe=_probe_kills),
     Wait(syntax="evicted NUMBER", pattern=r"evicted (\d+)", probe=_probe_evictions),
     Wait(syntax="evicting NUMBER", pattern=r"evicting (\d+)", probe=_probe_decisions),
@@ -161,19 +160,17 @@ def validate_condition(condition: str, experiment: Experiment) -> None:
     """Raise UsageError if a condition is malformed or names an unknown pod."""
     if condition == SETTLED or SECONDS.fullmatch(condition):
         return
-    wait, args = _parse(condition)
+    _parse(condition)
+    pod = find_pod_name(condition)
     pods = [experiment.name_pod(name) for name in experiment.pods]
-    if wait.names_pod and args[0] not in pods:
-        raise UsageError(f"cannot wait for {condition!r}: unknown pod {args[0]}; available: {', '.join(pods)}")
+    if pod and pod not in pods:
+        raise UsageError(f"cannot wait for {condition!r}: unknown pod {pod}; available: {', '.join(pods)}")
 
 
 def find_pod_name(condition: str) -> str | None:
-    """Return the pod that a condition is about, or None if it is not about a single pod."""
-    for wait in WAITS:
-        match = re.fullmatch(wait.pattern, condition)
-        if match and wait.names_pod:
-            return match[1]
-    return None
+    """Return the pod that a valid condition is about, or None if it is not about a single pod."""
+    match = re.match(r"pod (\S+) ", condition)
+    return match[1] if match else None
 
 
 def wait_for(ctx: StageContext, step: str, condition: str, before: Baseline, deadline_s: float) -> None:
