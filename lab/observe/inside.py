@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.formatting import MIB
 from lab.manifest.workloads import get_mapping, list_containers, list_mappings
-from lab.observe.lines import Record, add_sources, parse_records
+from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
 from lab.rules.statuses import OOM_KILLED
@@ -24,15 +24,6 @@ class Sourced:
 
     value: float | str | None = None
     source: RawLine = ""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Inside:
-    """The values of a pod. ``env`` and ``writes`` are keyed by container."""
-
-    volumes: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
-    env: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
-    writes: Mapping[str, Sourced] = field(default_factory=dict)
 
 
 def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
@@ -74,30 +65,26 @@ def parse_inside(text: str | None, file: str = INSIDE_FILE) -> list[Record]:
     return [] if text is None else add_sources(parse_records(text, "pod-inside"), file)
 
 
-def observe_inside(pod: ListedPod, records: Sequence[Record]) -> Inside:
-    """Return an entry for every value that the pod's spec calls for."""
-    by_kind_and_name = {}
-    for record in records:
-        if record.get("pod") == pod.name:
-            by_kind_and_name[record["kind"], record["name"]] = record
-
+def read_volumes(pod: ListedPod, records: Sequence[Record]) -> dict[str, dict[str, Sourced]]:
+    """Return the sizes of every memory-backed volume in a pod's spec."""
     volumes = {}
     for name in list_memory_volumes(pod.spec):
-        volume = by_kind_and_name.get(("volume", name))
+        volume = _find_record(records, pod, "volume", name)
         volumes[name] = {"size_mib": _read_size(volume, "size"), "used_mib": _read_size(volume, "used")}
+    return volumes
 
-    env = {}
-    for name, variables in list_variables(pod.spec).items():
-        seen = by_kind_and_name.get(("container", name))
-        env[name] = {variable: _read_variable(seen, variable) for variable in variables}
 
-    writes = {}
-    writers = list_writers(pod.spec)
-    for container in pod.containers:
-        if container.name in writers:
-            seen = by_kind_and_name.get(("container", container.name))
-            writes[container.name] = _read_write(pod, container, seen)
-    return Inside(volumes=volumes, env=env, writes=writes)
+def read_variables(pod: ListedPod, container: Container, records: Sequence[Record]) -> dict[str, Sourced]:
+    """Return every ``resourceFieldRef`` variable in a container's spec."""
+    record = _find_record(records, pod, "container", container.name)
+    return {name: _read_variable(record, name) for name in _list_resource_variables(container.spec)}
+
+
+def _find_record(records: Sequence[Record], pod: ListedPod, kind: str, name: str) -> Record | None:
+    for record in reversed(filter_by_kind(records, kind)):
+        if record.get("pod") == pod.name and record["name"] == name:
+            return record
+    return None
 
 
 def _read_size(record: Record | None, key: str) -> Sourced:
@@ -118,9 +105,12 @@ def _read_variable(record: Record | None, name: str) -> Sourced:
     return Sourced(value, record["source"])
 
 
-def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
-    """Return the result in the running instance of a container, or in the last one if none runs."""
+def read_write(pod: ListedPod, container: Container, records: Sequence[Record]) -> Sourced | None:
+    """Return the result in the running instance of a container, or else in the last one. None if it has no write."""
+    if container.name not in list_writers(pod.spec):
+        return None
     if container.status.is_running:
+        record = _find_record(records, pod, "container", container.name)
         if not record:
             return Sourced()
         match = WRITE_REPORT.search(record["report"] or "")

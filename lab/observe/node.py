@@ -12,7 +12,7 @@ from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
-from lab.observe.inside import INSIDE_FILE, Inside, Sourced, observe_inside, parse_inside
+from lab.observe.inside import INSIDE_FILE, Sourced, parse_inside, read_variables, read_volumes, read_write
 from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.raw_lines import RawLine
@@ -56,6 +56,15 @@ class ObservedContainer:
     oom_score: int | None
     oom_source: RawLine
     expected: Files
+    env: dict[str, Sourced]
+    write: Sourced | None
+    """None unless its load writes."""
+    is_alone: bool
+
+    @property
+    def title(self) -> str:
+        """The start of its quantities, which omits the name of a pod's only container."""
+        return "container" if self.is_alone else f"container {self.name}"
 
     @property
     def oom_score_adj(self) -> int | None:
@@ -73,7 +82,7 @@ class ObservedPod:
     cgroup: ObservedCgroup
     containers: tuple[ObservedContainer, ...]
     expected: PodTree | None
-    inside: Inside = field(default_factory=Inside)
+    volumes: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
 
     @property
     def status_class(self) -> str | None:
@@ -174,7 +183,7 @@ def _observe_pod(
     expected = compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node)
     containers = []
     for container, branch in zip(pod.containers, expected.branches, strict=True):
-        containers.append(_observe_container(pod, container, branch.files, levels, processes))
+        containers.append(_observe_container(pod, container, branch.files, levels, processes, inside))
     return ObservedPod(
         name=name,
         listed=pod,
@@ -182,7 +191,7 @@ def _observe_pod(
         cgroup=cgroup,
         containers=tuple(containers),
         expected=expected,
-        inside=observe_inside(pod, inside),
+        volumes=read_volumes(pod, inside),
     )
 
 
@@ -300,7 +309,12 @@ def _parse_cgroup(record: Record | None) -> ObservedCgroup:
 
 
 def _observe_container(
-    pod: ListedPod, container: Container, expected: Files, levels: Sequence[Record], processes: Sequence[Record]
+    pod: ListedPod,
+    container: Container,
+    expected: Files,
+    levels: Sequence[Record],
+    processes: Sequence[Record],
+    inside: Sequence[Record],
 ) -> ObservedContainer:
     """Collect a container's values. An init container reports them in its termination message."""
     container_id = container.status.id
@@ -326,6 +340,9 @@ def _observe_container(
         oom_score=max(scores, default=None),
         oom_source=tasks[0]["source"] if tasks else "",
         expected=expected,
+        env=read_variables(pod, container, inside),
+        write=read_write(pod, container, inside),
+        is_alone=len(pod.containers) == 1,
     )
 
 
@@ -362,10 +379,7 @@ def compare_with_expected(pod: ObservedPod) -> Iterator[tuple[str, Any, Any]]:
     if pod.expected is None:
         yield pod.name, None, None
         return
-    containers = {}
-    for container in pod.containers:
-        title = "container" if len(pod.containers) == 1 else f"container {container.name}"
-        containers[f"{pod.name} {title}"] = container
+    containers = {f"{pod.name} {container.title}": container for container in pod.containers}
     yield from _compare_files(f"{pod.name} pod", pod.cgroup, pod.expected.files)
     for title, container in containers.items():
         yield from _compare_files(title, container.cgroup, container.expected)

@@ -32,7 +32,7 @@ class TreeLine:
 def build_observed(pod: ObservedPod) -> PodTree:
     """Build the tree from values read on a node."""
     volumes = {}
-    for name, sizes in pod.inside.volumes.items():
+    for name, sizes in pod.volumes.items():
         size_mib = sizes["size_mib"].value
         volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else f"{size_mib:g} MiB"
     parent = None
@@ -41,8 +41,7 @@ def build_observed(pod: ObservedPod) -> PodTree:
         parent = suffix.removeprefix("-")
     branches = []
     for container in pod.containers:
-        variables = pod.inside.env.get(container.name, {})
-        env: dict[str, Any] = {f"{VARIABLE}{name}": item.value for name, item in variables.items()}
+        env: dict[str, Any] = {f"{VARIABLE}{name}": item.value for name, item in container.env.items()}
         files = {**container.cgroup.files, OOM: container.oom_score_adj, **env}
         branches.append(Branch(container.name, container.kind, files))
     return PodTree(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
+from lab.observe.node import ObservedContainer
 from lab.observe.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
 from lab.stages.common.values import pod_values
@@ -59,7 +60,7 @@ class MeasuredContainer:
     """A container after a step, and its state on the node."""
 
     record: StepContainer
-    measured: pod_values.PodContainer
+    measured: ObservedContainer
 
 
 def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:

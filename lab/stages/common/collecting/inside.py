@@ -54,10 +54,10 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
         records = inside.parse_inside(_read(ctx, pods))
         pending = []
         for pod in pods:
-            running = {container.name for container in pod.containers if container.status.is_running}
-            for name, result in inside.observe_inside(pod, records).writes.items():
-                if name in running and result.value != "done":
-                    pending.append(f"{pod.name}/{name}")
+            for container in pod.containers:
+                result = inside.read_write(pod, container, records)
+                if result and container.status.is_running and result.value != "done":
+                    pending.append(f"{pod.name}/{container.name}")
         pending += [pod.name for pod in pods if _has_stale_phase(pod)]
         return not pending, f"still writing: {', '.join(pending)}"
 

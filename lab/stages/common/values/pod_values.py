@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
 from lab.observe.inside import Sourced
 from lab.observe.node import COMPARED, FILES, NodeSnapshot, ObservedCgroup, ObservedContainer, ObservedPod
-from lab.observe.raw_lines import RawLine
 from lab.rules.cgroups import OOM, UNITS, Files, Unit, parse_cpus
 from lab.stages.common.values.declarations import (
     NOT_COMPARED,
@@ -32,32 +31,6 @@ MEMORY_USAGE = Rule(is_sampled=True, noise=8 * MIB)
 OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
 """It follows ``oom_score_adj``, plus a few points for the memory that the process uses."""
 COUNTER = Rule(is_sampled=True, is_cumulative=True)
-
-
-@dataclass(frozen=True, slots=True)
-class PodContainer:
-    """A container with its pod."""
-
-    pod: ObservedPod
-    observed: ObservedContainer
-
-    @property
-    def name(self) -> str:
-        """The name of the container."""
-        return self.observed.name
-
-    @property
-    def title(self) -> str:
-        """The start of its quantities, which omits the name of a pod's only container."""
-        return "container" if len(self.pod.containers) == 1 else f"container {self.name}"
-
-    def name_process_value(self, name: str) -> str:
-        """Return the quantity of a value of its processes, which has no title in a pod's only container."""
-        return name if len(self.pod.containers) == 1 else f"{self.title} {name}"
-
-    def locate_processes(self) -> RawLine:
-        """Return the source of the values of its processes."""
-        return self.observed.oom_source
 
 
 def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
@@ -133,9 +106,14 @@ def _list_first_oom_score_adjs(pod: ObservedPod) -> list[int]:
     return list(pod.first.oom_score_adjs) if pod.first else []
 
 
-def select_containers(pod: ObservedPod) -> dict[str, PodContainer]:
+def select_containers(pod: ObservedPod) -> dict[str, ObservedContainer]:
     """Return the containers of a pod by name."""
-    return {container.name: PodContainer(pod, container) for container in pod.containers}
+    return {container.name: container for container in pod.containers}
+
+
+def _name_process_value(container: ObservedContainer, name: str) -> str:
+    """Return the quantity of a value of its processes, which has no title in a pod's only container."""
+    return name if container.is_alone else f"{container.title} {name}"
 
 
 CGROUP_FILES = Record[ObservedCgroup](
@@ -146,51 +124,46 @@ CGROUP_FILES = Record[ObservedCgroup](
 )
 CGROUP = replace(CGROUP_FILES, locate=locate_by_title("{}"))
 
-CONTAINER = Record[PodContainer](
+CONTAINER = Record[ObservedContainer](
     [
-        Field("kind", lambda item: item.observed.kind, rule=NOT_COMPARED),
-        Include(CGROUP_FILES, lambda item: item.observed.cgroup),
+        Field("kind", lambda item: item.kind, rule=NOT_COMPARED),
+        Include(CGROUP_FILES, lambda item: item.cgroup),
         # The number of processes varies between runs.
         Field(
             "oom_score_adj_all",
-            lambda item: list(item.observed.oom_score_adjs),
-            PodContainer.locate_processes,
-            applies=lambda item: bool(item.observed.oom_score_adjs),
+            lambda item: list(item.oom_score_adjs),
+            lambda item: item.oom_source,
+            applies=lambda item: bool(item.oom_score_adjs),
             rule=NOT_COMPARED,
         ),
         Field(
             "",
-            lambda item: sorted(set(item.observed.oom_score_adjs)),
-            PodContainer.locate_processes,
+            lambda item: sorted(set(item.oom_score_adjs)),
+            lambda item: item.oom_source,
             quantity="different oom_score_adj values",
-            applies=lambda item: len(set(item.observed.oom_score_adjs)) > 1,
+            applies=lambda item: len(set(item.oom_score_adjs)) > 1,
         ),
         Field(
             "oom_score_adj",
-            lambda item: item.observed.oom_score_adj,
-            PodContainer.locate_processes,
-            quantity=lambda item: item.name_process_value("oom_score_adj"),
+            lambda item: item.oom_score_adj,
+            lambda item: item.oom_source,
+            quantity=lambda item: _name_process_value(item, "oom_score_adj"),
             rule=SETTING,
         ),
         Field(
             "oom_score",
-            lambda item: item.observed.oom_score,
-            PodContainer.locate_processes,
-            quantity=lambda item: item.name_process_value("oom_score"),
+            lambda item: item.oom_score,
+            lambda item: item.oom_source,
+            quantity=lambda item: _name_process_value(item, "oom_score"),
             rule=OOM_SCORE,
         ),
-        Field("expected", lambda item: _name_files(item.observed.expected), rule=NOT_COMPARED),
-        Field(
-            "env",
-            lambda item: dict(item.pod.inside.env.get(item.name, {})),
-            quantity=lambda item: f"container {item.name}",
-            table_order=2,
-        ),
+        Field("expected", lambda item: _name_files(item.expected), rule=NOT_COMPARED),
+        Field("env", lambda item: item.env, quantity=lambda item: f"container {item.name}", table_order=2),
         Field(
             "write",
-            lambda item: item.pod.inside.writes.get(item.name, Sourced()),
+            lambda item: item.write,
             quantity=lambda item: f"container {item.name} write",
-            applies=lambda item: item.name in item.pod.inside.writes,
+            applies=lambda item: item.write is not None,
             table_order=3,
         ),
     ],
@@ -204,7 +177,7 @@ VOLUME = Record[dict[str, Sourced]](
     ],
     locate=locate_by_title("volume {}"),
 )
-VOLUMES = Record[ObservedPod]([Collection("volumes", VOLUME, lambda pod: pod.inside.volumes, "volume")])
+VOLUMES = Record[ObservedPod]([Collection("volumes", VOLUME, lambda pod: pod.volumes, "volume")])
 
 CLASS_FIELDS: tuple[Field[ObservedPod], ...] = (
     Field(
