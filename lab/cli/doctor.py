@@ -7,9 +7,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab import __version__
-from lab.cli.options.providers import NodeFlags, add_node_flags, format_flag
+from lab.cli.options.providers import NodeFlags, add_node_flags
 from lab.cli.setup import get_artifacts, get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
+from lab.core.run_arguments import list_arguments
 from lab.nodes import load_provider
 from lab.nodes.preflight import Check
 from lab.terminal import console
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 FIRST_VERSIONS = "1.36,1.37"
-FIRST_RUN = f"lab run --versions {FIRST_VERSIONS} --quick"
+FIRST_RUN = ("lab", "run", "--versions", FIRST_VERSIONS, "--quick")
 
 
 @add_node_flags()
@@ -93,16 +94,14 @@ def _describe_status(check: Check) -> str:
 def _suggest_command(provider: Provider, nodes: NodeFlags, artifacts: Path | None) -> str:
     """Suggest a first command whose checks passed: with the given flags, or else a free one if possible."""
     options = {"provider": nodes.provider, **nodes.given}
-    flags = ""
-    for name, value in options.items():
-        if value:
-            flags += f" {format_flag(name)} {shlex.quote(str(value))}"
+    flags = list_arguments(options)
+    command = shlex.join([*FIRST_RUN, *flags])
     price = provider.hourly_price()
     if not price:
-        return f"Ready: {FIRST_RUN}{flags}"
+        return f"Ready: {command}"
     rental = f"rents nodes, for ${price:.3f} an hour each."
     cls = load_provider("local")
     local = cls(get_cache_folder(), artifacts, cls.options(), console.say)
     if flags or any(check.fix for check in local.run_preflight()):
-        return f"Ready: {FIRST_RUN}{flags}\nIt {rental}"
-    return f"Ready: {FIRST_RUN} --provider local\nWithout `--provider local` it {rental}"
+        return f"Ready: {command}\nIt {rental}"
+    return f"Ready: {command} --provider local\nWithout `--provider local` it {rental}"

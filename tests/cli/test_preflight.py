@@ -156,6 +156,13 @@ def test_only_a_run_that_rents_says_that_this_machine_must_stay_awake(cloud, cap
     assert ("must stay awake" in read_output(capfd)) == (provider != "local")
 
 
+def test_the_doctor_suggests_a_switch_without_a_value(monkeypatch, capfd):
+    monkeypatch.setattr("lab.nodes.contract.Provider.run_preflight", lambda provider: [])
+    monkeypatch.setattr("lab.cli.doctor._check_releases", lambda provider, artifacts: [])
+    assert main(["doctor", "--host", "root@127.0.0.1:1", "--allow-node-commands"]) == 0
+    assert read_output(capfd).strip().endswith("--quick --host root@127.0.0.1:1 --allow-node-commands")
+
+
 @pytest.mark.parametrize(("system", "machine"), [("darwin", "x86_64"), ("linux", "aarch64")])
 def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
     simulate(monkeypatch, system, machine)
