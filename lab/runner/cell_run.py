@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict
 
 from lab.core.model import Cell
@@ -13,6 +12,7 @@ from lab.runner.bug_report import BugReport
 from lab.runner.confinement import Confinement
 from lab.runner.estimate import describe_conditions, estimate_phases
 from lab.runner.lab import Lab
+from lab.runner.monitor import allows_confinement
 from lab.runner.plan import Plan
 from lab.stages.common.contract import Stage
 
@@ -43,15 +43,19 @@ class CellRun:
         assert self.cluster is not None
         return self.cluster
 
+    @property
+    def has_timer_slack(self) -> bool:
+        """Whether the node gets the timer slack that :mod:`lab.runner.confinement` describes."""
+        experiment = self.lab.experiment
+        if not self.confinement.is_suitable or experiment.node.real_images or self.plan.keep != "never":
+            return False
+        return all(allows_confinement(stage, experiment) for stage in self.stages)
+
     def should_keep_node(self) -> bool:
         """Return whether ``--keep`` applies. A node that was interrupted before it was ready is of no use."""
         if self.bug_report.errors:
             return self.plan.keep != "never"
         return self.plan.keep == "always" and "install" in self._durations_s
-
-    def take_turn(self) -> AbstractContextManager[None]:
-        """Wait for a turn on this machine's cores, unless the node has one of its own."""
-        return nullcontext() if self.confinement.cpus else self.lab.turns.take()
 
     def log(self, text: str) -> None:
         """Print a line about this cell that stays on the screen."""

@@ -4,6 +4,10 @@ Every system call in such a node is a hand-over between two processes of this ma
 of another CPU. With SCHED_BATCH, the woken process does not preempt its partner, which is about to sleep anyway.
 
 Only the virtual machine is confined. The control plane and the lab keep all their CPUs.
+
+Many of these system calls come from the Go runtime in the kubelet, containerd, its shims and runc, whose monitor thread
+sleeps for as little as 20 µs. Timer slack lets it wake less often. Containers inherit the slack and keep it, so it is
+only for a node on which no program of the user runs and every stage allows confinement.
 """
 
 from __future__ import annotations
@@ -13,6 +17,7 @@ import os
 import socket
 import time
 from contextlib import suppress
+from pathlib import Path
 
 from lab.nodes.local import load, processes
 from lab.observe.cpu_times import subtract_cpu_times
@@ -22,6 +27,11 @@ from lab.stages.common.other_work.load_log import LoadLog
 
 logger = logging.getLogger(__name__)
 
+TIMER_SLACK_FILES = {
+    f"/etc/systemd/system/{unit}.service.d/timer-slack.conf": Path(__file__).with_name("timer-slack.conf")
+    for unit in ("containerd", "lab-kubelet")
+}
+"""The drop-ins that set the timer slack, by their path on the node."""
 RESERVATION = "\0node-lab-core-{}"
 """An abstract socket. Runs with another cache or user see it too, and it ends with its process."""
 SAMPLE_S = 0.25
@@ -39,7 +49,8 @@ class Confinement:
 
     def __init__(self, engine: str | None, vcpus: int) -> None:
         self.cpus = Cpus()
-        self._is_possible = engine == "user-mode" and vcpus <= MOST_CONFINED_CPUS
+        self.is_suitable = engine == "user-mode" and vcpus <= MOST_CONFINED_CPUS
+        self._is_possible = self.is_suitable
         self._reservation: socket.socket | None = None
         self._machine_pid: int | None = None
 

@@ -19,7 +19,7 @@ from lab.results.identity import node_setup
 from lab.results.identity.compare import Identity, identify_plan
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
-from lab.runner.cores import Cpus, Turns
+from lab.runner.cores import Cpus
 from lab.runner.plan import Plan
 from lab.runner.preparation import Images, Preparation
 from lab.stages.common.contract import Options, Stage
@@ -42,7 +42,6 @@ class Lab:
     display: Display = field(default_factory=Display)
     announces_results: bool = False
     """Whether the result of each stage is logged. Commands that word their own answer leave this off."""
-    turns: Turns = field(default_factory=Turns)
     spare_cpus: Cpus = frozenset()
     """The CPUs that are left if every node has some of its own."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)

@@ -20,6 +20,7 @@ from lab.runner import busy_machine, keeping
 from lab.runner.announcing import announce_result
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
+from lab.runner.confinement import TIMER_SLACK_FILES
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
@@ -80,7 +81,7 @@ def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
 
 
 def _gather_files(run: CellRun) -> dict[str, Path]:
-    """Return the binaries and images that the node needs, by their path on the node."""
+    """Return the binaries, images and settings that the node needs, by their path on the node."""
     lab = run.lab
     cells = [run.cell]
     if any(stage.name == "steps" for stage in run.stages):
@@ -93,6 +94,8 @@ def _gather_files(run: CellRun) -> dict[str, Path]:
     files.update(lab.fetch_images(run.plan).files)
     if lab.should_fetch_addons(run.plan):
         files.update(lab.kubernetes.prepare_addons(run.cell).files)
+    if run.has_timer_slack:
+        files.update(TIMER_SLACK_FILES)
     return files
 
 

@@ -40,6 +40,11 @@ def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
     return False
 
 
+def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
+    """Return whether one core is enough for the pods of a stage."""
+    return stage.fits_one_core and not asks_for_contention(stage, experiment)
+
+
 @contextmanager
 def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[None]:
     """Monitor the block, and save what was seen. Raise NodeFault after it if a program hung."""

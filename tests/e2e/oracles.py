@@ -10,7 +10,7 @@ from lab.core.model import Cell
 from lab.experiment.loading import assemble_experiment
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
-from lab.runner.confinement import Confinement
+from lab.runner.confinement import TIMER_SLACK_FILES, Confinement
 from lab.runner.plan import Plan, new_run_id
 from lab.stages import by_name
 from lab.stages.common.contract import Options
@@ -36,7 +36,7 @@ def format_claim(name, stage, condition):
 def start_cluster(load_lab, folder, kubelet):
     """Yield a cluster with all default controllers."""
     lab = load_lab(assemble_experiment(folder, {}, {}))
-    files = lab.kubernetes.prepare(CELL, "local")
+    files = {**lab.kubernetes.prepare(CELL, "local"), **TIMER_SLACK_FILES}
     with (
         lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
         confine(node.machine_pid),

@@ -10,6 +10,7 @@ import pytest
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local.provider import LocalProvider
+from lab.runner.confinement import TIMER_SLACK_FILES
 from tests.conftest import ROOT
 from tests.helpers.own_core import confine
 
@@ -40,6 +41,7 @@ def node_with(cache, artifacts):
 
     @contextmanager
     def boot(files):
+        files = {**files, **TIMER_SLACK_FILES}
         with (
             provider.node("kubernetes", expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
             confine(node.machine_pid),

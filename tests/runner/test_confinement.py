@@ -20,7 +20,7 @@ from lab.stages.common.other_work.load_log import LoadLog
 from tests.helpers.load import sample_confined
 from tests.helpers.own_core import list_schedules, read_schedule
 from tests.runner.test_run import NEW, lab, notes, plan, replaying, usual_signals  # noqa: F401
-from tests.runner.test_wiring import with_experiment
+from tests.runner.test_wiring import change_node, with_experiment
 
 # ruff: noqa: F811
 CPUS = sorted(os.sched_getaffinity(0))[:2]
@@ -157,6 +157,34 @@ def test_only_the_stages_that_allow_it_are_confined(measure):
 )
 def test_only_a_small_user_mode_node_without_contention_is_confined(measure, settings, state):
     assert measure("class", **settings) == [state, "free"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "has_timer_slack"),
+    [
+        ({}, True),
+        ({"names": ["class", "cpu"]}, False),
+        ({"names": ["steps"]}, False),
+        ({"keep": "failed"}, False),
+        ({"engine": "kvm"}, False),
+        ({"node": {"cpus": 4}}, False),
+        ({"node": {"contention": True}}, False),
+        ({"node": {"real_images": True}}, False),
+    ],
+    ids=str,
+)
+def test_only_a_node_that_may_always_be_confined_gets_timer_slack(lab, tmp_path, settings, has_timer_slack):
+    lab.provider.engine_name = settings.get("engine", "user-mode")
+    lab = with_experiment(lab, tmp_path, **settings.get("node", {}))
+    requests = change_node(lab)
+    stages = []
+    for name in settings.get("names", ["class", "eviction"]):
+        stages.append(replace(by_name["class"], collect=print, fits_one_core=by_name[name].fits_one_core))
+
+    measure_cell(NEW, plan(*stages, keep=settings.get("keep", "never")), lab, print)
+
+    assert (confinement.TIMER_SLACK_FILES.items() <= requests[0]["files"].items()) == has_timer_slack
+    assert {attempt.extra["timer_slack"] for attempt in lab.store.attempts()} == {has_timer_slack}
 
 
 def test_the_cause_of_a_slow_boot_is_sought_on_all_cpus(machine, lab, monkeypatch):

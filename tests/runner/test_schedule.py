@@ -86,15 +86,3 @@ def test_estimates_use_only_the_records_of_this_machine(lab, monkeypatch):  # no
 
     monkeypatch.setattr("platform.node", lambda: "another-machine")
     assert estimate_duration(planned, lab) == default
-
-
-def test_nodes_that_share_cores_take_turns_but_never_wait_forever(monkeypatch):
-    monkeypatch.setattr(cores.os, "sched_getaffinity", lambda pid: {0, 1})
-    monkeypatch.setattr(cores, "TURN_S", 0.01)
-    shared = cores.share(vcpus=2, nodes=2)
-    spare = cores.share(vcpus=1, nodes=2)
-
-    with shared.take(), shared.take(), spare.take():
-        assert shared._semaphore.get_value() == 0
-
-    assert (shared._semaphore.get_value(), spare._semaphore) == (1, None)

@@ -15,7 +15,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault
 from lab.experiment.cases import Case
 from lab.experiment.loading import assemble_experiment
 from lab.preparation.images.node import NodeImages
-from lab.runner import cores, lifecycle, monitor, pauses
+from lab.runner import lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan
 from lab.stages import by_name
@@ -63,19 +63,6 @@ def test_a_later_cell_is_confined_to_the_cores_that_an_earlier_one_has_freed(lab
     confined = [note for note in notes.read() if note.startswith("cpu:")]
     assert len(confined) == 3
     assert set(confined) == {"cpu:10", "cpu:11"}
-
-
-def test_the_stages_of_nodes_that_share_cores_take_turns(lab, notes, monkeypatch):
-    class Turns:
-        def take(self):
-            notes.add("turn")
-
-    monkeypatch.setattr(cores, "share", lambda vcpus, nodes: Turns())
-    stage = replace(by_name["class"], collect=lambda context: context.take_turn())
-
-    run(plan(stage, cells=(OLD, NEW), parallel=2), lab)
-
-    assert notes.read().count("turn") == 2
 
 
 def test_no_stage_runs_on_a_new_node_that_fails_its_check(lab, notes):

@@ -5,6 +5,7 @@ other work, such as a second node, cost it up to 27 s in a period of that length
 difference is no change between the versions. One from 43 s to 5 s is.
 
 Confinement to one core also changes times. It can make a node twice as fast, or as much slower as the node has CPUs.
+The effect of timer slack is within these bounds.
 """
 
 from __future__ import annotations
@@ -80,9 +81,11 @@ def _parse_waits(samples: str) -> Waits:
     return Waits()
 
 
-def _list_confinement_states(attempt: Reading) -> set[bool]:
-    """Return whether the node was confined. One that left its core during the attempt has both states."""
-    return {span.is_confined for span in _read_waits(attempt).machine} or {False}
+def _list_confinement_states(attempt: Reading) -> set[tuple[bool, bool]]:
+    """Return whether the node was confined, and had timer slack. One that left its core has two states."""
+    confined = {span.is_confined for span in _read_waits(attempt).machine} or {False}
+    has_timer_slack = attempt.extra.get("timer_slack", False)
+    return {(is_confined, has_timer_slack) for is_confined in confined}
 
 
 def _read_losses(attempt: Reading) -> list[Loss]:
@@ -127,7 +130,7 @@ def describe(quantities: Sequence[Quantity]) -> str:
     names = join_names([quantity.subject for quantity in quantities], MAX_NAMES)
     return (
         f"Not counted as a change: {differences} in time ({names}) that shared cores, or a node's confinement to "
-        "one core, can explain. To measure each version alone, run this on an idle machine:"
+        "one core or its timer slack, can explain. To measure each version alone, run this on an idle machine:"
     )
 
 

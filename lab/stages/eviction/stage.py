@@ -181,20 +181,19 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
     for number in range(1, count + 1):
         _report(ctx, number, "resetting the node", 0.0)
         with displacement.prevent(ctx.cluster, ctx.experiment):
-            with ctx.take_turn():
-                _reset_node(ctx)
-                if number == 1:
-                    # This comes first, because a node that is too small may never leave memory pressure.
-                    pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
-                    room = headroom.check(ctx, pods_mib)
-                threshold = _require_threshold(ctx, room)
-                ctx.wait_healthy()
-                ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
-                ctx.ensure_critical()
-                _report(ctx, number, "starting pods", 0.1)
-                with _explain_evictions(ctx, number, room):
-                    # The probe is BestEffort, so it starts only if the kubelet no longer reports memory pressure.
-                    started = ctx.ensure_pods(["probe", *cases])
+            _reset_node(ctx)
+            if number == 1:
+                # This comes first, because a node that is too small may never leave memory pressure.
+                pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
+                room = headroom.check(ctx, pods_mib)
+            threshold = _require_threshold(ctx, room)
+            ctx.wait_healthy()
+            ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
+            ctx.ensure_critical()
+            _report(ctx, number, "starting pods", 0.1)
+            with _explain_evictions(ctx, number, room):
+                # The probe is BestEffort, so it starts only if the kubelet no longer reports memory pressure.
+                started = ctx.ensure_pods(["probe", *cases])
             ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", probe_namespace))
             probe = started.pop("probe")
             ctx.kill_pods([probe.name], probe_namespace)

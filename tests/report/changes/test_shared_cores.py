@@ -112,6 +112,16 @@ def test_the_confinement_of_one_side_is_no_change(monkeypatch, confined, times, 
     assert get_change(compare(".", EVICTION, times, [20, 22]), EVICTION) == change
 
 
+@pytest.mark.parametrize(("has_timer_slack", "change"), [(True, "shared_cores"), (False, "changed")])
+def test_the_timer_slack_of_one_side_is_no_change(monkeypatch, has_timer_slack, change):
+    attempt = get_attempt("eviction")
+    attempt = replace(attempt, extra={**attempt.extra, "timer_slack": has_timer_slack})
+    samples = format_load(sample_confined(60, ran=0.5, other=0))
+    read_raw = Reading.raw
+    monkeypatch.setattr(Reading, "raw", lambda reading: {**read_raw(reading), "load.jsonl": samples})
+    assert get_change(compare(".", EVICTION, [14, 15], [20, 22], eviction=attempt), EVICTION) == change
+
+
 def test_another_grace_period_is_listed_on_shared_cores():
     result = compare(GRACE_PERIOD, SHUTDOWN, [30.5], [22.5])
     text = diff_text.write(result, is_brief=True).format_markdown()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from contextlib import nullcontext
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -64,7 +63,7 @@ class FakeNode:
         self.cache_mib = 0
         self.drop_error = ""
         self.is_dropping = False
-        ctx = self.ctx = Mock(experiment=EXPERIMENT, params=STAGE.params(Options(reps=2)), take_turn=nullcontext)
+        ctx = self.ctx = Mock(experiment=EXPERIMENT, params=STAGE.params(Options(reps=2)))
         ctx.cluster.node = Mock(host=ctx.host, provider=provider, facts={"memory_mib": str(memory_mib)})
         config = {"evictionHard": {"memory.available": threshold}}
         ctx.cluster.texts = {"configz.json": json.dumps({"kubeletconfig": config})}

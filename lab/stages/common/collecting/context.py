@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
@@ -116,8 +116,6 @@ class StageContext:
     status: Callable[[str, float], None] = lambda text, done: None
     logs_causes: bool = True
     """Whether the cause of a failure is logged at once. Otherwise the report of the run gives it."""
-    take_turn: Callable[[], AbstractContextManager[None]] = nullcontext
-    """Hold this during CPU-bound preparation: nodes that share cores then prepare while the others wait."""
     load: LoadLog = field(default_factory=LoadLog)
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
     problems: list[str] = field(default_factory=list)
