@@ -85,7 +85,7 @@ class FakeMachine:
         # Long steps keep the tests of timeouts short.
         self.now_s += max(seconds, 10)
 
-    def start_process(self, argv, *, folder, log, env):
+    def start_process(self, argv, *, folder, log, env, outlives=True):
         process = FakeProcess(argv)
         if process.name in self.crashing:
             process.returncode = 1

@@ -199,7 +199,8 @@ def server(request, cache, artifacts, tmp_path_factory):
             session.verify = f"{plane_folder}/ca.crt"
             session.cert = (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key")
             url = config["clusters"][0]["cluster"]["server"]
-            api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session, plane._build_kubectl())
+            kubectl = plane._build_kubectl(plane._binaries)
+            api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session, kubectl)
             make_namespaces(api_server)
             yield api_server
     finally:

@@ -128,7 +128,90 @@ def make_gate_lister(binaries: Binaries, cell: Cell, programs: Mapping[str, str]
     return lambda component: read_help(component) | unlisted
 
 
-class Installation:
+class ControlPlane:
+    """Components on this machine's loopback, whose processes and files belong to ``node_folder``.
+
+    Each of ``subjects`` gets a kubeconfig.
+    """
+
+    _environment = CONTROL_PLANE_ENVIRONMENT
+    _outlives = True
+
+    def __init__(self, node_folder: Path, keys: Pki, subjects: Sequence[str]) -> None:
+        self._node_folder = node_folder
+        self._keys = keys
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        (self._port,) = find_free_ports(1)
+        self._url = f"https://127.0.0.1:{self._port}"
+        self._folder = node_folder / KUBECONFIG.parent
+        self._folder.mkdir(mode=0o700)
+        texts = dict(keys.texts)
+        for subject in subjects:
+            texts[f"{subject}.kubeconfig"] = keys.kubeconfig(self._url, subject)
+        for name, text in texts.items():
+            (self._folder / name).write_text(text)
+
+    def _start(self, name: str, binary: Path, flags: Sequence[str]) -> None:
+        log = self._folder / f"{name}.log"
+        self._processes[name] = processes.start(
+            [str(binary), *flags], folder=self._node_folder, log=log, env=self._environment, outlives=self._outlives
+        )
+
+    def _stop(self, name: str) -> None:
+        process = self._processes.pop(name)
+        process.kill()
+        process.wait()
+
+    def wait_ready(self) -> None:
+        """Wait until the API server serves requests. Raise NodeFault with the cause if a component exits."""
+        self._wait_for_response("the API server", self._port, "readyz")
+
+    def _wait_for_response(self, description: str, port: int, path: str) -> str:
+        """Return the first successful response of a control plane component, unless one of them exits."""
+
+        def probe() -> tuple[str | None, str]:
+            self.check_alive()
+            try:
+                with Api(f"https://127.0.0.1:{port}", self._folder) as api:
+                    return api.get(path, timeout_s=5), ""
+            except CommandError as error:
+                return None, str(error)
+
+        return wait_until(description, probe, Deadline.after(START_S), interval_s=0.1)
+
+    def check_alive(self) -> None:
+        """Raise NodeFault with the cause if a component has exited."""
+        for name, process in self._processes.items():
+            if process.poll() is not None:
+                log = self._folder / f"{name}.log"
+                text = log.read_text(errors="replace") if log.exists() else ""
+                raise NodeFault(explain_exit(name, text, process.returncode))
+
+    def _build_kubectl(self, binaries: Binaries) -> Kubectl:
+        return Kubectl(
+            host=LocalHost(),
+            argv=(str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache"),
+            kubeconfig=f"{self._folder}/{KUBECONFIG.name}",
+            api=Api(self._url, self._folder),
+        )
+
+    def cpu_s(self) -> dict[str, float]:
+        """Return the user and system CPU seconds used by each running component."""
+        # Reading results does not need it.
+        import psutil
+
+        used = {}
+        # The monitor's thread calls this while a step stops and starts components.
+        for name, process in self._processes.copy().items():
+            if process.poll() is not None:
+                continue
+            with suppress(psutil.NoSuchProcess):
+                times = psutil.Process(process.pid).cpu_times()
+                used[name] = round(times.user + times.system, 2)
+        return used
+
+
+class Installation(ControlPlane):
     """A control plane and its node. ``cells`` tracks the current configuration of each component."""
 
     def __init__(
@@ -151,9 +234,6 @@ class Installation:
         self._settings = kubelet
         self._user_access = user_access
         self._isolated = isolated
-        self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        self._folder = node.folder / KUBECONFIG.parent
-        self._folder.mkdir(mode=0o700)
         self._since = ""
         self._kubelet_flags: Sequence[str] = ()
         self._stopped_units: set[str] = set()
@@ -161,16 +241,8 @@ class Installation:
         self._has_services = False
         self._is_for_work = False
         assert node.local_address is not None
-        self._keys = Pki.make(node.local_address, network.NODE_ADDRESS, pod_network.API_ADDRESS, *API_NAMES)
-        (self._port,) = find_free_ports(1)
-        self._write_credentials()
-
-    def _write_credentials(self) -> None:
-        texts = dict(self._keys.texts)
-        for subject in ("admin", "scheduler", "controller-manager"):
-            texts[f"{subject}.kubeconfig"] = self._keys.kubeconfig(self._url, subject)
-        for name, text in texts.items():
-            (self._folder / name).write_text(text)
+        keys = Pki.make(node.local_address, network.NODE_ADDRESS, pod_network.API_ADDRESS, *API_NAMES)
+        super().__init__(node.folder, keys, ("admin", "scheduler", "controller-manager"))
 
     def _configure(self, components: Sequence[str], cell: Cell) -> None:
         """Choose the version and the feature gates with which these components start next."""
@@ -219,7 +291,7 @@ class Installation:
 
     def start_controllers(self) -> None:
         """Wait for the API server, then start the components that would exit without it."""
-        self._wait_for_response("the API server", self._port, "readyz")
+        self.wait_ready()
         gated = [component for component in ("scheduler", "controller-manager") if self._gates[component]]
         ports = find_free_ports(len(gated))
         self._metrics_ports = dict(zip(gated, ports, strict=True))
@@ -247,17 +319,17 @@ class Installation:
             self._start_services()
         if is_for_work:
             self._is_for_work = True
-            self._build_kubectl().apply(READER_BINDING)
+            self._build_kubectl(self._binaries).apply(READER_BINDING)
         if self._build_config() != old_config and KUBELET_UNIT not in self._stopped_units:
             self.start_kubelet()
             self._wait_for_kubelet()
         if with_services:
-            check = self._build_check(self._build_kubectl())
+            check = self._build_check(self._build_kubectl(self._binaries))
             services.wait_ready(self.node.host, check.check_processes)
 
     def _wait_for_kubelet(self) -> None:
         """Wait until the kubelet responds. The node need not become healthy: a pod may keep it under pressure."""
-        check = self._build_check(self._build_kubectl())
+        check = self._build_check(self._build_kubectl(self._binaries))
 
         def probe() -> tuple[bool, str]:
             check.check_processes()
@@ -272,24 +344,7 @@ class Installation:
     def _start_services(self) -> None:
         self._has_services = True
         kubeconfigs = {component: self._render_kubeconfig(component) for component in services.SERVICE_COMPONENTS}
-        services.start(self.node.host, self._build_kubectl(), kubeconfigs, isolated=self._isolated)
-
-    def _wait_for_response(self, description: str, port: int, path: str) -> str:
-        """Return the first successful response of a control plane component, unless one of them exits."""
-
-        def probe() -> tuple[str | None, str]:
-            self.check_alive()
-            try:
-                with Api(f"https://127.0.0.1:{port}", self._folder) as api:
-                    return api.get(path, timeout_s=5), ""
-            except CommandError as error:
-                return None, str(error)
-
-        return wait_until(description, probe, Deadline.after(START_S), interval_s=0.1)
-
-    @property
-    def _url(self) -> str:
-        return f"https://127.0.0.1:{self._port}"
+        services.start(self.node.host, self._build_kubectl(self._binaries), kubeconfigs, isolated=self._isolated)
 
     @property
     def _binaries(self) -> Binaries:
@@ -300,17 +355,6 @@ class Installation:
         binary = self._binaries[BINARIES[component]]
         gate_flags = format_gate_flags(self._gates[component], component)
         self._start(component, binary, [*flags, *gate_flags])
-
-    def _start(self, name: str, binary: Path, flags: Sequence[str]) -> None:
-        log = self._folder / f"{name}.log"
-        self._processes[name] = processes.start(
-            [str(binary), *flags], folder=self.node.folder, log=log, env=CONTROL_PLANE_ENVIRONMENT
-        )
-
-    def _stop(self, name: str) -> None:
-        process = self._processes.pop(name)
-        process.kill()
-        process.wait()
 
     def apply_kubelet_settings(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
         """Start the kubelet as :meth:`start_kubelet` does, and raise NodeError if it ignored an unknown field."""
@@ -351,9 +395,9 @@ class Installation:
         """See :class:`lab.kubernetes.contract.Cluster`."""
         self._kubelet_flags = flags
         self.start_kubelet()
-        self._wait_ready(check, is_measuring=False)
+        self._wait_for_node(check, is_measuring=False)
 
-    def _wait_ready(self, check: NodeCheck, *, is_measuring: bool) -> None:
+    def _wait_for_node(self, check: NodeCheck, *, is_measuring: bool) -> None:
         deadline = Deadline.after(START_S)
         if is_measuring:
             check.wait_ready(self._since, deadline)
@@ -391,14 +435,6 @@ class Installation:
             self.apply_kubelet_settings()
         return self.cluster(is_measuring=True)
 
-    def _build_kubectl(self) -> Kubectl:
-        return Kubectl(
-            host=LocalHost(),
-            argv=(str(self._binaries["kubectl"]), f"--cache-dir={self._folder}/cache"),
-            kubeconfig=f"{self._folder}/{KUBECONFIG.name}",
-            api=Api(self._url, self._folder),
-        )
-
     def _build_check(self, kubectl: Kubectl) -> NodeCheck:
         units = [KUBELET_UNIT, "containerd"]
         if self._has_services:
@@ -407,12 +443,12 @@ class Installation:
 
     def cluster(self, *, is_measuring: bool = False) -> Cluster:
         """Wait until pods can be created and return the cluster. A measurement keeps its page cache and pressure."""
-        kubectl = self._build_kubectl()
+        kubectl = self._build_kubectl(self._binaries)
         check = self._build_check(kubectl)
         with ThreadPoolExecutor() as pool:
             # Collecting facts takes two seconds, so overlap it with the wait.
             future = pool.submit(collect_facts, self.node, "node_facts.sh")
-            self._wait_ready(check, is_measuring=is_measuring)
+            self._wait_for_node(check, is_measuring=is_measuring)
             facts = future.result()
         environment, texts = self._read_back(kubectl, facts)
         return Cluster(
@@ -463,27 +499,9 @@ class Installation:
         return metrics
 
     def check_alive(self) -> None:
-        """Raise NodeFault with the cause if a control plane component has exited, or its disk ran full."""
+        """Also raise NodeFault if the disk of the control plane ran full."""
         self.node.check_disks()
-        for name, process in self._processes.items():
-            if process.poll() is not None:
-                log = (self._folder / f"{name}.log").read_text(errors="replace")
-                raise NodeFault(explain_exit(name, log, process.returncode))
-
-    def cpu_s(self) -> dict[str, float]:
-        """Return the user and system CPU seconds used by each running component."""
-        # Reading results does not need it.
-        import psutil
-
-        used = {}
-        # The monitor's thread calls this while a step stops and starts components.
-        for name, process in self._processes.copy().items():
-            if process.poll() is not None:
-                continue
-            with suppress(psutil.NoSuchProcess):
-                times = psutil.Process(process.pid).cpu_times()
-                used[name] = round(times.user + times.system, 2)
-        return used
+        super().check_alive()
 
 
 DISTRO = Upstream

@@ -49,7 +49,9 @@ class RecordingHost:
         for target, source in files.items():
             self.lines.append(f"copy {source} to {target} (mode {mode:o})")
 
-    def start_process(self, argv: Sequence[str], *, folder: Path, log: Path, env: Mapping[str, str]) -> Mock:
+    def start_process(
+        self, argv: Sequence[str], *, folder: Path, log: Path, env: Mapping[str, str], outlives: bool = True
+    ) -> Mock:
         """Stand in for :func:`lab.nodes.local.processes.start`."""
         program, *arguments = argv
         variables = " ".join(f"{name}={value}" for name, value in env.items())
