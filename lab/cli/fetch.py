@@ -43,7 +43,7 @@ def fetch(
     with console.progress_display.live(fork=True):
         build_missing(cells, kubernetes, provider, console.say, console.progress_display, with_addons=True)
     for cell in cells:
-        kubernetes.prepare(cell, "local")
+        kubernetes.prepare(cell)
     with_addons = [cell for cell in cells if not kubernetes.prepare_addons(cell).problem]
     provider.prepare()
     labels = ", ".join(cell.label for cell in cells)

@@ -54,11 +54,8 @@ class Kubernetes:
             self._distros[name] = distro_class(self.releases, node_scripts, architecture)
         self._addons: dict[str, Addons] = {}
 
-    def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:
+    def prepare(self, cell: Cell) -> Mapping[str, Path]:
         """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
-        if distro(cell.distro).needs_local_node and provider != "local":
-            alternatives = " or ".join(name for name in DISTROS if not distro(name).needs_local_node)
-            raise UsageError(f"{cell.distro} Kubernetes needs a local node; on {provider} use --distro {alternatives}")
         return self._distros[cell.distro].prepare(cell)
 
     def builds(self, cell: Cell) -> list[tuple[str, float]]:

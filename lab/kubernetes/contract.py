@@ -115,7 +115,6 @@ class Distro(ABC):
     """The suffix of its versions, without the revision number: ``+k3s``."""
     has_separate_components: ClassVar[bool] = True
     """Whether API server and kubelet are separate processes, with their own feature gates and versions."""
-    needs_local_node: ClassVar[bool] = False
     slowdown: ClassVar[Mapping[str, float]] = {}
     """By stage, the factor by which its duration exceeds the stage's own estimate."""
 

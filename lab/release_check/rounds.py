@@ -88,7 +88,7 @@ class Rounds:
         if job.cell not in self._has_binaries:
             self._has_binaries[job.cell] = True
             try:
-                job.lab.kubernetes.prepare(job.cell, job.lab.provider.name)
+                job.lab.kubernetes.prepare(job.cell)
             except LabError as error:
                 if job.purpose is Purpose.CLAIMS:
                     raise

@@ -88,7 +88,7 @@ def _gather_files(run: CellRun) -> dict[str, Path]:
         cells += upgrade_path.list_targets(lab.experiment, run.cell)
     files: dict[str, Path] = {}
     for cell in cells:
-        files.update(lab.kubernetes.prepare(cell, lab.provider.name))
+        files.update(lab.kubernetes.prepare(cell))
     if lab.experiment.program:
         files.update(lab.kubernetes.prepare_program(lab.experiment.program))
     files.update(lab.fetch_images(run.plan).files)

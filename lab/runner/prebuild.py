@@ -36,7 +36,7 @@ def build_missing(
     with prepare_beside(partial(_prepare, provider, display), fork=provider.is_local):
         for cell in cells:
             with _show_build(display, f"Kubernetes {cell.version}", kubernetes.builds(cell)):
-                kubernetes.prepare(cell, provider.name)
+                kubernetes.prepare(cell)
             if with_addons:
                 with _show_build(display, "kube-proxy and CoreDNS", kubernetes.list_addon_builds(cell)):
                     kubernetes.prepare_addons(cell)

@@ -152,7 +152,7 @@ class FakeBackend:
     def count_nodes(self):
         return len(self.node_log.read_text().splitlines()) if self.node_log.exists() else 0
 
-    def prepare(self, cell, provider):
+    def prepare(self, cell):
         return {}
 
     def count_memory_on_disk_mib(self):

@@ -36,7 +36,7 @@ def format_claim(name, stage, condition):
 def start_cluster(load_lab, folder, kubelet):
     """Yield a cluster with all default controllers."""
     lab = load_lab(assemble_experiment(folder, {}, {}))
-    files = {**lab.kubernetes.prepare(CELL, "local"), **TIMER_SLACK_FILES}
+    files = {**lab.kubernetes.prepare(CELL), **TIMER_SLACK_FILES}
     with (
         lab.provider.node(NEWEST, expires_s=time.time() + 3600, files=files, keep=lambda: False) as node,
         confine(node.machine_pid),

@@ -67,12 +67,7 @@ def install(installer, machine, tmp_path):
 
 def test_a_gate_is_checked_before_a_node_starts(installer):
     with pytest.raises(UsageError, match="did you mean MemoryQoS"):
-        installer.prepare(UPSTREAM.with_change("MemoryQos=true"), "local")
-
-
-def test_upstream_is_refused_for_a_remote_node(installer):
-    with pytest.raises(UsageError, match="--distro k3s"):
-        installer.prepare(UPSTREAM, "digitalocean")
+        installer.prepare(UPSTREAM.with_change("MemoryQos=true"))
 
 
 def test_the_gate_of_a_step_is_checked(install):

@@ -18,7 +18,7 @@ def test_a_feature_gate_for_a_single_component_is_rejected(tmp_path, scripts):
     k3s = Kubernetes(cache=tmp_path, artifacts=tmp_path, node_scripts=scripts, progress=print)
     gate = Gate.parse("PodLevelResourcesFixKubeletQOSClass=false@kubelet")
     with pytest.raises(UsageError, match="one process"):
-        k3s.prepare(Cell(distro="k3s", version="v1.37.1", gates=(gate,)), "digitalocean")
+        k3s.prepare(Cell(distro="k3s", version="v1.37.1", gates=(gate,)))
 
 
 def test_each_architecture_gets_its_own_binary_from_one_cache(tmp_path, scripts):
@@ -33,9 +33,7 @@ def test_each_architecture_gets_its_own_binary_from_one_cache(tmp_path, scripts)
             progress=print,
             architecture=lambda arch=arch: arch,
         )
-        assert {path: file.read_text() for path, file in k3s.prepare(cell, "host").items()} == {
-            "/opt/lab/bin/k3s": arch
-        }
+        assert {path: file.read_text() for path, file in k3s.prepare(cell).items()} == {"/opt/lab/bin/k3s": arch}
 
 
 def test_the_page_cache_of_the_first_boot_is_dropped_before_k3s_starts(scripts):

@@ -129,7 +129,7 @@ class Kubernetes:
     def builds(self, cell):
         return []
 
-    def prepare(self, cell, provider):
+    def prepare(self, cell):
         return {}
 
     def prepare_addons(self, cell):

@@ -71,8 +71,6 @@ API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kub
 class Upstream(Distro):
     """Installs upstream Kubernetes on local nodes."""
 
-    needs_local_node = True
-
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
         """See :class:`lab.kubernetes.contract.Distro`."""
         return [(KUBERNETES, cell.version), (ETCD, KNOWN["etcd"])]

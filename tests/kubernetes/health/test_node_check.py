@@ -129,7 +129,7 @@ def test_an_api_server_that_does_not_respond_is_a_fault():
 def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
     """Each fault lasts until the test repairs it, and the node passes the check again before the next one."""
     cell = cell_of("v1.37.1")
-    with node_with(kubernetes.prepare(cell, "local")) as node:
+    with node_with(kubernetes.prepare(cell)) as node:
         cluster = kubernetes.install(node, cell)
 
         def run(script):

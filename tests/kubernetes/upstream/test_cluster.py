@@ -64,7 +64,7 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
     require_version(OLD)
     old = cell(OLD)
     new = cell(NEW)
-    files = {**kubernetes.prepare(old, "local"), **kubernetes.prepare(new, "local")}
+    files = {**kubernetes.prepare(old), **kubernetes.prepare(new)}
     (tmp_path / "driver.sh").write_text('#!/bin/sh\necho "no device for $NODE_NAME"\n')
     (tmp_path / "driver.sh").chmod(0o755)
     driver = Program.find(tmp_path, "driver.sh")
@@ -126,7 +126,7 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
 @pytest.mark.exhaustive
 def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, node_with):
     cells = [cell(NEW, f"{FIX}=false@apiserver"), cell(NEW, f"{FIX}=false@kubelet")]
-    files = kubernetes.prepare(cells[0], "local")
+    files = kubernetes.prepare(cells[0])
 
     def gates(cluster):
         with node_with(files) as node:
@@ -140,7 +140,7 @@ def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, 
 @pytest.mark.exhaustive
 def test_invalid_kubelet_settings_are_reported_with_the_kubelets_error(kubernetes, node_with):
     base_cell = cell(NEW)
-    with node_with(kubernetes.prepare(base_cell, "local")) as node, pytest.raises(NodeError, match="reserv"):
+    with node_with(kubernetes.prepare(base_cell)) as node, pytest.raises(NodeError, match="reserv"):
         kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
 
 
@@ -153,7 +153,7 @@ def configured(kubernetes, node_with, tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KUBERC", str(kuberc))
         patch.setenv("ETCD_NAME", "production")
-        with node_with(kubernetes.prepare(gated, "local")) as node:
+        with node_with(kubernetes.prepare(gated)) as node:
             yield kubernetes.install(node, gated, {"cpuCFSQuota": False, "podsPerCore": 0})
 
 
@@ -175,6 +175,4 @@ def test_a_gate_reaches_every_component_and_a_misspelt_zero_value_is_refused(con
 
 def test_an_unknown_feature_gate_is_rejected_with_the_closest_name(kubernetes):
     with pytest.raises(UsageError, match="did you mean PodLevelResources"):
-        kubernetes.prepare(cell(NEW, "PodLevelResource=false"), "local")
-    with pytest.raises(UsageError, match="--distro k3s"):
-        kubernetes.prepare(cell(NEW), "digitalocean")
+        kubernetes.prepare(cell(NEW, "PodLevelResource=false"))

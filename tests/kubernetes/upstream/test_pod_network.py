@@ -41,7 +41,7 @@ def test_isolated_pods_reach_only_each_other(kubernetes, node_with, host_port, t
     def run_on_node(*argv, stdin=""):
         return node.host.run(Command(argv=argv, stdin=stdin, check=False)).stdout
 
-    with node_with(kubernetes.prepare(CELL, "local")) as node:
+    with node_with(kubernetes.prepare(CELL)) as node:
         kubectl = kubernetes.install(node, CELL, isolated=True).kubectl
         probe = {"httpGet": {"port": 80, "path": "/etc/hostname"}, "periodSeconds": 1, "timeoutSeconds": 10}
         kubectl.apply(build_pod("server", command=["busybox", "httpd", "-f"], readinessProbe=probe))

@@ -53,7 +53,7 @@ def test_live_report_agrees_with_the_kubelet(kubernetes, node_with, monkeypatch,
         match = re.search(r'pods ranked for eviction" pods=(.*)', log)
         return match and json.loads(match[1]), log[-500:]
 
-    with node_with(kubernetes.prepare(CELL, "local")) as node:
+    with node_with(kubernetes.prepare(CELL)) as node:
         # About 600 MiB are allocatable.
         cluster = kubernetes.install(node, CELL, {"evictionHard": {"memory.available": "3400Mi"}}, user_access=True)
         kubectl = cluster.kubectl
