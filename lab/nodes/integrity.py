@@ -64,6 +64,18 @@ def is_usable(entry: Path) -> bool:
     return entry.exists() and _find_damage(entry) is None
 
 
+def ensure(entry: Path, create: Callable[[], None], progress: Callable[[str], None]) -> None:
+    """Create an entry under its lock and record its checksums, unless it exists and is intact."""
+    import filelock
+
+    entry.parent.mkdir(parents=True, exist_ok=True)
+    with filelock.FileLock(f"{entry}.lock"):
+        discard_if_damaged(entry, progress)
+        if not entry.exists():
+            create()
+            record_checksums(entry)
+
+
 def discard_if_damaged(entry: Path, progress: Callable[[str], None]) -> None:
     """Delete an entry if it or the record of its checksums is damaged. The caller must hold the entry's lock."""
     if not entry.exists():

@@ -81,21 +81,17 @@ def export(image: NodeImage, folder: Path) -> None:
 
 def ensure(cache: Path, progress: Callable[[str], None], folder: Path | None = None) -> NodeImage:
     """Return the image. If it is not cached, unpack it from the artifacts ``folder`` or build it."""
-    import filelock
-
     image = cached(cache)
-    image.folder.parent.mkdir(parents=True, exist_ok=True)
-    with filelock.FileLock(f"{image.folder}.lock"):
-        integrity.discard_if_damaged(image.folder, progress)
-        if image.folder.exists():
-            return image
+
+    def create() -> None:
         if archive := find_archive(folder):
             progress(f"unpacking {archive.name}")
             artifacts.unpack(archive, image.folder)
         else:
             progress(f"building the local node image (Debian {SUITE}, once; about a minute)")
             _build(image.folder.absolute(), progress)
-        integrity.record_checksums(image.folder)
+
+    integrity.ensure(image.folder, create, progress)
     return image
 
 

@@ -131,14 +131,8 @@ def locate_packages(binary: Path) -> Path:
 
 def ensure(cache: Path, artifacts: Path | None, progress: Callable[[str], None]) -> Path:
     """Return the kernel binary, unpacking or building it if it is not cached."""
-    import filelock
-
     target, source = find(cache, artifacts)
-    target.parent.mkdir(parents=True, exist_ok=True)
-    with filelock.FileLock(f"{target}.lock"):
-        integrity.discard_if_damaged(target, progress)
-        if not target.exists():
-            _store(target, source, progress, needs_patch=False)
+    integrity.ensure(target, lambda: _store(target, source, progress, needs_patch=False), progress)
     return target
 
 
@@ -162,6 +156,7 @@ def replace_unpatched(cache: Path, progress: Callable[[str], None]) -> None:
         progress("the cached kernel lacks kernel.patch; building it again")
         try:
             _store(target, None, progress, needs_patch=True)
+            integrity.record_checksums(target)
         except DiskFull:
             raise
         except (NodeError, UsageError) as error:
@@ -181,7 +176,6 @@ def _store(target: Path, source: Path | None, progress: Callable[[str], None], *
                 _unpack(source, binary)
         binary.chmod(0o755)
         binary.rename(target)
-    integrity.record_checksums(target)
 
 
 def _unpack(source: Path, binary: Path) -> None:

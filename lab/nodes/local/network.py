@@ -31,18 +31,11 @@ def find_archive(folder: Path | None) -> Path | None:
 
 def ensure(cache: Path, folder: Path | None, progress: Callable[[str], None] = print) -> list[str]:
     """Return the command that starts the exported ``vde_plug`` if there is one, otherwise the installed one."""
-    import filelock
-
     archive = find_archive(folder)
     if archive is None:
         return ["vde_plug"]
     target = cache / "programs" / f"vdeplug-{compute_sha256(archive)[:12]}"
-    target.parent.mkdir(parents=True, exist_ok=True)
-    with filelock.FileLock(f"{target}.lock"):
-        integrity.discard_if_damaged(target, progress)
-        if not target.exists():
-            artifacts.unpack(archive, target)
-            integrity.record_checksums(target)
+    integrity.ensure(target, lambda: artifacts.unpack(archive, target), progress)
     return [str(target / LOADER), "--library-path", str(target), str(target / "vde_plug")]
 
 
