@@ -10,7 +10,6 @@ import errno
 import os
 import shutil
 import tempfile
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ from pathlib import Path
 
 from lab.core.formatting import MIB
 from lab.core.model import DiskFull, NodeError
-from lab.core.signals import defer_signals
+from lab.core.signals import repeat_in_thread
 
 FULL_MIB = 64
 """With less free space, etcd cannot allocate the next segment of its write-ahead log, and exits."""
@@ -93,29 +92,21 @@ def watch(*disks: Disk) -> Iterator[DiskWatch]:
     watched = DiskWatch()
     for disk in disks:
         watched.add(disk)
-    done = threading.Event()
 
-    def repeat() -> None:
-        while not done.wait(SAMPLE_S):
-            # `lab down` can delete a folder at any time.
-            with suppress(OSError):
-                watched.explain()
+    def sample() -> None:
+        # `lab down` can delete a folder at any time.
+        with suppress(OSError):
+            watched.explain()
 
-    thread = threading.Thread(target=repeat, daemon=True)
-    # The thread inherits the blocked signals, so they keep interrupting the main thread.
-    with defer_signals():
-        thread.start()
     try:
-        yield watched
+        with repeat_in_thread(sample, SAMPLE_S, "disks"):
+            yield watched
     except DiskFull:
         raise
     except (NodeError, OSError) as error:
         if cause := watched.explain():
             raise DiskFull(cause) from error
         raise
-    finally:
-        done.set()
-        thread.join()
 
 
 def is_out_of_space(error: BaseException) -> bool:

@@ -139,3 +139,23 @@ def answer_signals(progress: Callable[[str], None], reason: str) -> Iterator[Non
     finally:
         for number, handler in previous.items():
             signal.signal(number, handler)
+
+
+@contextmanager
+def repeat_in_thread(action: Callable[[], None], interval_s: float, name: str) -> Iterator[None]:
+    """Call a function after every interval during the block. Its last call has returned when the block ends."""
+    done = threading.Event()
+
+    def repeat() -> None:
+        while not done.wait(interval_s):
+            action()
+
+    thread = threading.Thread(target=repeat, name=name, daemon=True)
+    # The thread inherits the blocked signals, so they keep interrupting the main thread.
+    with defer_signals():
+        thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import itertools
 import logging
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 
 from lab.claims.judge import PAUSES
 from lab.core.model import NodeFault
-from lab.core.signals import defer_signals
+from lab.core.signals import repeat_in_thread
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.ssh import SshHost
@@ -64,7 +63,7 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 @contextmanager
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
     """The first error of a check becomes a problem of the attempt. The thread goes on, or it would look paused."""
-    done = threading.Event()
+    ticks = itertools.count(1)
     errors: list[Exception] = []
 
     def run_checks(checks: Sequence[Check]) -> None:
@@ -76,23 +75,15 @@ def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context:
                     logger.info("a check of the monitor failed", exc_info=True)
                     errors.append(error)
 
-    def run() -> None:
-        for tick in itertools.count(1):
-            if done.wait(TICK_S):
-                return
-            run_checks(every_tick)
-            if tick % TICKS_PER_SAMPLE == 0:
-                run_checks(every_sample)
+    def tick() -> None:
+        run_checks(every_tick)
+        if next(ticks) % TICKS_PER_SAMPLE == 0:
+            run_checks(every_sample)
 
-    thread = threading.Thread(target=run, name="monitor", daemon=True)
-    # The thread inherits the blocked signals, so they keep interrupting the main thread.
-    with defer_signals():
-        thread.start()
     try:
-        yield
+        with repeat_in_thread(tick, TICK_S, "monitor"):
+            yield
     finally:
-        done.set()
-        thread.join()
         for error in errors:
             problem = f"the lab's monitor failed ({type(error).__name__}: {error}): measure again"
             context.problems.append(problem)

@@ -14,13 +14,12 @@ import re
 import shutil
 import subprocess
 import tempfile
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
 from lab.core.disks import name_full_disk
 from lab.core.model import DiskFull, NodeError, UsageError
+from lab.core.signals import repeat_in_thread
 from lab.nodes import integrity
 from lab.nodes.artifacts import EXPORT_ADVICE
 from lab.nodes.local.debian import APT_TOOLS, TESTED, fetch_package, find_missing_packages, run_tool
@@ -209,7 +208,7 @@ def _build(target: Path, log: Path, progress: Callable[[str], None], *, needs_pa
             _configure(folder, log, is_patched=False)
             _run_step(folder, log, "prepare")
             progress(f"warning: kernel.patch {problem}; without it, {UNPATCHED_EFFECT} (log: {log})")
-        with _report_progress(log, progress):
+        with repeat_in_thread(lambda: _report_progress(log, progress), PROGRESS_S, "progress"):
             _run_step(folder, log, "compile", target.absolute())
     # APT names the file NAME_VERSION_ARCHITECTURE.deb.
     return package.name.split("_")[1]
@@ -267,21 +266,8 @@ def _parse_config(text: str) -> dict[str, str]:
     return dict(re.findall(r"^(CONFIG_\w+)=(.*)$", text, re.MULTILINE))
 
 
-@contextmanager
-def _report_progress(log: Path, progress: Callable[[str], None]) -> Iterator[None]:
-    done = threading.Event()
-
-    def watch() -> None:
-        while not done.wait(PROGRESS_S):
-            compiled = log.read_text(errors="replace").count("\n  CC ")
-            if compiled:
-                percent = min(99, 100 * compiled // BUILT_FILES)
-                progress(f"building User-Mode Linux: {percent} %")
-
-    watcher = threading.Thread(target=watch)
-    watcher.start()
-    try:
-        yield
-    finally:
-        done.set()
-        watcher.join()
+def _report_progress(log: Path, progress: Callable[[str], None]) -> None:
+    compiled = log.read_text(errors="replace").count("\n  CC ")
+    if compiled:
+        percent = min(99, 100 * compiled // BUILT_FILES)
+        progress(f"building User-Mode Linux: {percent} %")
