@@ -7,8 +7,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import UsageError
-
 if TYPE_CHECKING:
     from lab.core.model import Cell
     from lab.experiment.program import Program
@@ -110,12 +108,6 @@ class Kubernetes:
         from lab.kubernetes.upstream.program import ON_NODE, ensure_executable
 
         return {ON_NODE: ensure_executable(program, self._cache, self._progress)}
-
-    def start_program(self, program: Program, cluster: Cluster) -> None:
-        """Start an experiment's program on the node and wait until it is ready."""
-        from lab.kubernetes.upstream.program import start
-
-        start(program, cluster)
 
     def collect_logs(self, node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str]]:
         """See :func:`lab.kubernetes.health.logs.collect_logs`."""

@@ -13,6 +13,7 @@ from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, Trans
 from lab.core.signals import ignore_signals, uninterrupted
 from lab.experiment import upgrade_path
 from lab.kubernetes.contract import Cluster
+from lab.kubernetes.upstream.program import start_program
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
@@ -208,7 +209,7 @@ def _import_images(node: Node, run: CellRun) -> None:
 def _start_program(run: CellRun) -> None:
     program = run.lab.experiment.program
     if program:
-        run.lab.kubernetes.start_program(program, run.get_cluster())
+        start_program(program, run.get_cluster())
 
 
 def _check_node(node: Node, run: CellRun) -> None:

@@ -488,7 +488,7 @@ def test_an_interrupted_repetition_continues(node, runs, capfd):
 
 
 def test_the_claims_are_judged_without_the_binaries_of_the_earlier_release(node, runs, capfd, monkeypatch):
-    def prepare(cell, provider):
+    def prepare(cell):
         if cell.version == OLD:
             raise NodeError("cannot download it")
         return {}

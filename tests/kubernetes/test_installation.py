@@ -22,6 +22,7 @@ from lab.kubernetes import Kubernetes
 from lab.kubernetes.binaries.releases import Releases
 from lab.kubernetes.kubelet.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
 from lab.kubernetes.upstream import distribution, pod_network
+from lab.kubernetes.upstream.program import start_program
 from lab.nodes.contract import Node
 from lab.nodes.local import processes
 from tests.helpers.captures import EXPERIMENT
@@ -304,12 +305,12 @@ def test_an_exit_ends_the_wait_for_cluster_dns(install, machine, component):
         cluster.extend(with_services=True, is_for_work=False)
 
 
-def test_a_program_that_does_not_become_ready_is_an_error(installer, install, machine, tmp_path):
+def test_a_program_that_does_not_become_ready_is_an_error(install, machine, tmp_path):
     cluster = install()
     machine.failing_programs.add("systemd-run")
     machine.journal = "no device"
     with pytest.raises(NodeError, match=r"(?s)driver did not become ready.*no device"):
-        installer.start_program(Program(name="driver", path=tmp_path), cluster)
+        start_program(Program(name="driver", path=tmp_path), cluster)
 
 
 @each_distro

@@ -112,7 +112,7 @@ def test_services_images_and_the_program_start_before_the_node_check(lab, notes,
     lab.kubernetes.install = install_without_services
     lab.preparation.images = Mock(fetch=lambda sources: [Mock(layout=tmp_path)])
     lab.kubernetes.prepare_program = lambda program: {}
-    lab.kubernetes.start_program = lambda program, cluster: notes.add("program")
+    monkeypatch.setattr(lifecycle, "start_program", lambda program, cluster: notes.add("program"))
     monkeypatch.setattr(NodeImages, "import_on", lambda images, host: notes.add("images"))
     monkeypatch.setattr(lifecycle, "store_attempt", lambda stage, run: notes.add("stage"))
 

@@ -58,7 +58,7 @@ def _build_module(program: Program, target: Path, cache: Path, progress: Callabl
         raise UsageError(f"[node] program {program.path}: {error}") from error
 
 
-def start(program: Program, cluster: Cluster) -> None:
+def start_program(program: Program, cluster: Cluster) -> None:
     """Start the program and wait for its readiness notification. On failure, raise NodeError with the log tail."""
     cluster.kubectl.apply(BINDING)
     host = cluster.node.host

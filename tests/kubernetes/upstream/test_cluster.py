@@ -11,6 +11,7 @@ from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, UsageError
 from lab.experiment.program import Program
 from lab.kubernetes.client.status import read_status
 from lab.kubernetes.contract import KUBELET_URL
+from lab.kubernetes.upstream.program import start_program
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
 from tests.kubernetes.conftest import PATIENCE_S
@@ -113,7 +114,7 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
         wait_until("the restarted kubelet's statistics", probe_statistics, Deadline.after(PATIENCE_S))
 
         with pytest.raises(NodeError, match=r"(?s)driver\.sh .*not .*ready.*no device for node"):
-            kubernetes.start_program(driver, cluster)
+            start_program(driver, cluster)
 
         logs = dict(kubernetes.collect_logs(node, cluster))
         assert "eviction_manager" in logs["journal.log"]
