@@ -56,8 +56,8 @@ def doctor(
 def _check_releases(provider: Provider, artifacts: Path | None) -> list[Check]:
     """Return a note if the first run cannot download its releases. It is no failure: other versions may be here."""
     from lab.kubernetes import Kubernetes
+    from lab.kubernetes.binaries.build import format_build_time
     from lab.runner.cells import make_cells
-    from lab.runner.prebuild import format_build_time
     from lab.runner.validation import choose_distro
 
     kubernetes = Kubernetes(

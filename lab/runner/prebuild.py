@@ -11,6 +11,7 @@ from lab.core.children import prepare_beside
 from lab.core.model import Cell
 from lab.core.progress import Display
 from lab.kubernetes import Kubernetes
+from lab.kubernetes.binaries.build import format_build_time
 from lab.nodes.contract import Provider
 
 
@@ -40,13 +41,6 @@ def build_missing(
             if with_addons:
                 with _show_build(display, "kube-proxy and CoreDNS", kubernetes.list_addon_builds(cell)):
                     kubernetes.prepare_addons(cell)
-
-
-def format_build_time(cpu_s: float) -> str:
-    """Say how long builds of so many CPU seconds take on this machine."""
-    cpus = os.cpu_count() or 1
-    minutes = max(1, round(cpu_s / cpus / 60))
-    return f"about {minutes} min on {cpus} CPUs"
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:

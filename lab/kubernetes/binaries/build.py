@@ -28,6 +28,7 @@ Progress = Callable[[str], None]
 HOST_ARCH = "arm64" if platform.machine() == "aarch64" else "amd64"
 """The architecture of upstream Kubernetes and etcd, which run on this machine."""
 
+KUBERNETES_MODULE = "k8s.io/kubernetes"
 TICK_S = 20.0
 CPU_S = 850.0
 """The typical CPU time of a build."""
@@ -121,7 +122,7 @@ def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress
         return f"{label}: {estimate_percent(stderr)} %"
 
     go = find_go(cache, progress)
-    with _make_kubernetes_module(go, version, progress) as folder:
+    with _make_module(go, KUBERNETES_MODULE, version, progress) as folder:
         (folder / "main.go").write_text(HYPERKUBE)
         build = [go, "build", "-v", "-trimpath", NOT_OPTIMISED]
         packages = re.findall(r'"(k8s\.io/.+)"', HYPERKUBE)
@@ -135,12 +136,10 @@ def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress
 def build_api_server(version: str, target: Path, cache: Path, progress: Progress) -> None:
     """Build kube-apiserver and kubectl in the folder of ``target``. No plan has announced this build, so it does."""
     title = f"kube-apiserver and kubectl {version}"
-    cpus = os.cpu_count() or 1
-    minutes = max(1, round(API_SERVER_CPU_S / cpus / 60))
-    progress(f"one-time build: {title} from their Go modules; about {minutes} min on {cpus} CPUs")
+    progress(f"one-time build: {title} from their Go modules; {format_build_time(API_SERVER_CPU_S)}")
     go = find_go(cache, progress)
     env = {"GOARCH": HOST_ARCH}
-    with _make_kubernetes_module(go, version, progress) as folder:
+    with _make_module(go, KUBERNETES_MODULE, version, progress) as folder:
         packages = ["k8s.io/kubernetes/cmd/kube-apiserver/app", "k8s.io/kubectl/pkg/cmd"]
         _build_packages(go, packages, folder, title, progress, env=env | LAZY_GC)
         programs = ["k8s.io/kubernetes/cmd/kube-apiserver", "k8s.io/kubernetes/cmd/kubectl"]
@@ -151,7 +150,7 @@ def build_api_server(version: str, target: Path, cache: Path, progress: Progress
 def build_kube_proxy(version: str, target: Path, cache: Path, progress: Progress) -> None:
     """Build kube-proxy at ``target``. It reuses the packages that a build of the same Kubernetes has cached."""
     go = find_go(cache, progress)
-    with _make_kubernetes_module(go, version, progress) as folder:
+    with _make_module(go, KUBERNETES_MODULE, version, progress) as folder:
         args = ["-ldflags", format_ldflags(version), "-o", str(target), "k8s.io/kubernetes/cmd/kube-proxy"]
         _build_packages(go, args, folder, f"kube-proxy {version}", progress)
 
@@ -159,12 +158,7 @@ def build_kube_proxy(version: str, target: Path, cache: Path, progress: Progress
 def build_coredns(version: str, target: Path, cache: Path, progress: Progress) -> None:
     """Build CoreDNS at ``target``, with the dependencies that its own go.mod pins."""
     go = find_go(cache, progress)
-    module = "github.com/coredns/coredns"
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        source = _download_module(go, f"{module}@{version}", folder, progress)
-        go_mod = (source / "go.mod").read_text()
-        _write_module(folder, _wrap_module(go_mod, module, version), source)
+    with _make_module(go, "github.com/coredns/coredns", version, progress) as folder:
         (folder / "main.go").write_text(COREDNS_MAIN)
         args = ["-ldflags", "-s -w", "-o", str(target), "."]
         _build_packages(go, args, folder, f"CoreDNS {version}", progress)
@@ -180,27 +174,25 @@ def _build_packages(
 
 
 @contextmanager
-def _make_kubernetes_module(go: str, version: str, progress: Progress) -> Iterator[Path]:
-    """Yield a temporary Go module that can import the packages of a Kubernetes version."""
+def _make_module(go: str, module: str, version: str, progress: Progress) -> Iterator[Path]:
+    """Yield a temporary Go module that can import the packages of another one, and has its checksums."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        source = _download_module(go, f"k8s.io/kubernetes@{version}", folder, progress)
-        go_mod = (source / "go.mod").read_text()
-        _write_module(folder, render_go_mod(go_mod, version), source)
+        progress(f"downloading the Go module {module}@{version}")
+        output = run([go, "mod", "download", "-json", f"{module}@{version}"], folder, progress)
+        source = Path(json.loads(output)["Dir"])
+        text = (source / "go.mod").read_text()
+        go_mod = render_go_mod(text, version) if module == KUBERNETES_MODULE else _wrap_module(text, module, version)
+        (folder / "go.mod").write_text(go_mod)
+        shutil.copyfile(source / "go.sum", folder / "go.sum")
         yield folder
 
 
-def _write_module(folder: Path, go_mod: str, source: Path) -> None:
-    """Write a go.mod, and the checksums of the module at ``source``."""
-    (folder / "go.mod").write_text(go_mod)
-    go_sum = (source / "go.sum").read_text()
-    (folder / "go.sum").write_text(go_sum)
-
-
-def _download_module(go: str, module: str, folder: Path, progress: Progress) -> Path:
-    progress(f"downloading the Go module {module}")
-    output = run([go, "mod", "download", "-json", module], folder, progress)
-    return Path(json.loads(output)["Dir"])
+def format_build_time(cpu_s: float) -> str:
+    """Say how long builds of so many CPU seconds take on this machine."""
+    cpus = os.cpu_count() or 1
+    minutes = max(1, round(cpu_s / cpus / 60))
+    return f"about {minutes} min on {cpus} CPUs"
 
 
 def count_packages(stderr: str) -> int:
@@ -231,7 +223,7 @@ def render_go_mod(text: str, version: str) -> str:
     text = re.sub(r"(\S+) => \./staging/src/\S+", rf"\1 => \1 {staged}", text)
     # These directives apply only inside the Kubernetes source tree.
     text = re.sub(r"^(?:ignore|tool) (?:\([^)]*\)|.*)\n", "", text, flags=re.MULTILINE)
-    return _wrap_module(text, "k8s.io/kubernetes", version)
+    return _wrap_module(text, KUBERNETES_MODULE, version)
 
 
 def _wrap_module(text: str, module: str, version: str) -> str:
