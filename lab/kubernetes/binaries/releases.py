@@ -313,9 +313,11 @@ class Releases:
         return max(filter(self._has_api_server, versions), key=Version.parse, default=None)
 
     def _has_api_server(self, version: str) -> bool:
-        entries = [self._locate_entry(product, version) for product in (KUBERNETES, API_SERVER)]
-        is_cached = any((entry / "origin.json").exists() for entry in entries)
-        return is_cached or self._find_artifact(API_SERVER, version) is not None
+        return self._is_on_machine(KUBERNETES, version) or self._is_on_machine(API_SERVER, version)
+
+    def _is_on_machine(self, product: Product, version: str) -> bool:
+        is_cached = (self._locate_entry(product, version) / "origin.json").exists()
+        return is_cached or self._find_artifact(product, version) is not None
 
     def _select_etcd(self, preferred: str) -> str:
         """Accept another version of etcd from the artifacts, which may have been exported with Debian's."""
@@ -347,8 +349,7 @@ class Releases:
 
     def probe_download(self, product: Product, version: str) -> DownloadError | None:
         """Return why a release cannot be downloaded; None if it can, or if this machine has it."""
-        entry = self._locate_entry(product, version)
-        if (entry / "origin.json").exists() or self._find_artifact(product, version):
+        if self._is_on_machine(product, version):
             return None
         url = product.locate(product.hashes or f"bin/linux/{product.arch}/kube-apiserver.sha256", version)
         if url not in self._failures:
@@ -369,10 +370,7 @@ class Releases:
             return None
         if product is ETCD:
             version = self._select_etcd(version)
-        entry = self._locate_entry(product, version)
-        if (entry / "origin.json").exists():
-            return None
-        if self._find_artifact(product, version):
+        if self._is_on_machine(product, version):
             return None
         checksums_url = product.locate(product.hashes or "bin/linux/amd64/kubelet.sha256", version)
         with suppress(DownloadError):
