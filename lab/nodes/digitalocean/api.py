@@ -6,6 +6,7 @@ Only ``Manager.get_data`` is used: the library's resource objects fall back to t
 from __future__ import annotations
 
 import os
+from http import HTTPStatus
 from typing import Any, Self, cast
 from urllib.parse import urlsplit
 
@@ -23,12 +24,6 @@ DEFAULT_ENDPOINT = "https://api.digitalocean.com/v2/"
 CALL_S = 20.0
 CREATE_REQUEST_S = 60.0
 """Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
-UNAUTHORIZED = 401
-FORBIDDEN = 403
-NOT_FOUND = 404
-REQUEST_TIMEOUT = 408
-UNPROCESSABLE = 422
-TOO_MANY_REQUESTS = 429
 
 
 def end_point() -> str:
@@ -54,19 +49,19 @@ class ApiError(NodeError):
     @property
     def is_client_error(self) -> bool:
         """Whether the request was rejected without effect. After a server error or a timeout, it may have had one."""
-        return 400 <= self.status < 500 and self.status != REQUEST_TIMEOUT
+        return 400 <= self.status < 500 and self.status != HTTPStatus.REQUEST_TIMEOUT
 
     @property
     def is_auth_error(self) -> bool:
         """Whether the token is invalid or lacks a scope, so that a retry cannot succeed."""
-        return self.status in (UNAUTHORIZED, FORBIDDEN)
+        return self.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
 
 
 class _Retry(Retry):
     """Retries GET and DELETE on transient errors, and POST only if it was rate limited or could not connect."""
 
     def is_retry(self, method: str, status_code: int, has_retry_after: bool = False) -> bool:
-        return status_code == TOO_MANY_REQUESTS or super().is_retry(method, status_code, has_retry_after)
+        return status_code == HTTPStatus.TOO_MANY_REQUESTS or super().is_retry(method, status_code, has_retry_after)
 
     def increment(self, method: str | None = None, *args: Any, **options: Any) -> Self:
         # Behind a proxy or after a damaged TLS record, a lost response is an "other" error. urllib3 retries those
@@ -90,7 +85,7 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
             retries,
             backoff_factor=1,
             allowed_methods={"GET", "DELETE"},
-            status_forcelist=(TOO_MANY_REQUESTS, 500, 502, 503, 504),
+            status_forcelist=(HTTPStatus.TOO_MANY_REQUESTS, 500, 502, 503, 504),
             raise_on_status=False,
         )
         for scheme in ("https://", "http://"):
@@ -127,7 +122,7 @@ def _build_status_error(method: str, path: str, response: requests.Response) -> 
     try:
         message = response.json()["message"]
     except (ValueError, LookupError, TypeError):
-        if response.status_code != NOT_FOUND or response.content:
+        if response.status_code != HTTPStatus.NOT_FOUND or response.content:
             return NodeError(f"{prefix}, possibly from a proxy: {response.text[:200] or response.reason}")
         message = response.reason
     return ApiError(f"{prefix}: {message}", response.status_code)
@@ -135,7 +130,7 @@ def _build_status_error(method: str, path: str, response: requests.Response) -> 
 
 def _name_token(error: ApiError, variable: str) -> ApiError:
     message = str(error).rstrip(".")
-    if error.status == UNAUTHORIZED:
+    if error.status == HTTPStatus.UNAUTHORIZED:
         return ApiError(f"{message}; set {variable} to a valid API token", error.status)
     return ApiError(f"{message} (with the token in {variable})", error.status)
 
@@ -193,7 +188,7 @@ class Client:
         try:
             return self._call_for_resource(GET, path, key)
         except ApiError as error:
-            if error.status == NOT_FOUND:
+            if error.status == HTTPStatus.NOT_FOUND:
                 return None
             raise
 
@@ -217,7 +212,7 @@ class Client:
         try:
             self._call(DELETE, path)
         except ApiError as error:
-            if error.status == NOT_FOUND:
+            if error.status == HTTPStatus.NOT_FOUND:
                 return False
             raise
         return True

@@ -7,12 +7,13 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
 from lab.core.model import JSON, CleanupError, NodeError, ProviderRefusal
-from lab.nodes.digitalocean.api import UNPROCESSABLE, ApiError, Client
+from lab.nodes.digitalocean.api import ApiError, Client
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.names import CloudName
 
@@ -135,7 +136,7 @@ class Resources:
                 # The cleanup looks for a rejected resource once, and does not wait for it.
                 self._record(kind, CreationRequest())
                 names_lag = any(part in str(error).lower() for part in kind.lag_messages)
-                if error.status == UNPROCESSABLE and names_lag:
+                if error.status == HTTPStatus.UNPROCESSABLE_ENTITY and names_lag:
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
             return _get_id(resource), ""
