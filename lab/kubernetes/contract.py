@@ -62,7 +62,7 @@ class ExtendCluster(Protocol):
 class Cluster:
     """A running single-node cluster.
 
-    The three checks have no default: without them, a fault of the node would pass for behaviour of Kubernetes.
+    The two checks have no default: without them, a fault of the node would pass for behaviour of Kubernetes.
 
     Attributes:
         kubelet_unit: The systemd unit that has the kubelet's log.
@@ -71,7 +71,6 @@ class Cluster:
         swap: Restarts "apiserver" (the control plane except etcd) or "kubelet" while pods keep running. Also takes
             a version, a feature gate or "", and kubelet configuration overrides. Returns the updated cluster.
         check_node, check_processes: See ``NodeCheck``. Every poll can call the second.
-        has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
         plane_cpu_s: Returns the CPU seconds used by each local control plane component.
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
@@ -92,7 +91,6 @@ class Cluster:
     swap: Callable[[str, str, Mapping[str, Any]], Cluster]
     check_node: Callable[..., None]
     check_processes: Callable[..., None]
-    has_stopped_process: Callable[[], bool]
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None

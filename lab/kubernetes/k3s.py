@@ -30,7 +30,6 @@ from lab.kubernetes.node_facts import split_sections
 from lab.nodes import journal, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts
-from lab.nodes.local import processes
 
 K3S_PRODUCT = Product(
     name="k3s",
@@ -143,7 +142,6 @@ class K3s(Distro):
             texts=raw_output,
             swap=_reject_swap,
             read_clock_s=check.read_clock_s,
-            has_stopped_process=lambda: processes.is_any_stopped(node.folder),
             check_node=check.check_node,
             check_processes=check.check_processes,
         )

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
 from lab.kubernetes.contract import Cluster
+from lab.nodes.local import processes
 
 THRESHOLD_S = 5.0
 """The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
@@ -61,7 +62,7 @@ class PauseDetector:
         self._add("this machine was suspended, or its clock was set forward", wall_s - self._wall_s - elapsed_s)
         self._monotonic_s = monotonic_s
         self._wall_s = wall_s
-        if elapsed_s < THRESHOLD_S and self._cluster.has_stopped_process():
+        if elapsed_s < THRESHOLD_S and processes.is_any_stopped(self._cluster.node.folder):
             self._stopped_s += elapsed_s
 
     def compare_node_clock(self) -> None:

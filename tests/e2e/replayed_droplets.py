@@ -58,7 +58,6 @@ def install(self, node, cell, kubelet, **options):
         swap=None,
         check_node=lambda experiment, is_fresh=False: None,
         check_processes=lambda force=False: None,
-        has_stopped_process=lambda: False,
     )
 
 

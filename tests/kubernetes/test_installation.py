@@ -194,12 +194,6 @@ def test_an_exit_of_the_control_plane_fails_the_check(install, machine):
         cluster.check_processes()
 
 
-@each_distro
-def test_a_process_that_a_signal_has_stopped_is_reported(install, cell, tmp_path, monkeypatch):
-    monkeypatch.setattr(processes, "is_any_stopped", lambda folder: folder == tmp_path)
-    assert install(cell).has_stopped_process()
-
-
 def test_an_unreadable_journal_fails_the_check(install, machine):
     cluster = install()
     machine.journal = ""

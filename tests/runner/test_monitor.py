@@ -11,6 +11,7 @@ import psutil
 import pytest
 
 from lab.kubernetes.upstream.distribution import Installation
+from lab.nodes.local import processes
 from lab.nodes.ssh import SshHost
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
@@ -24,7 +25,7 @@ from tests.helpers.load import sample_idle_node
 
 def build_context():
     context = Mock(problems=[], load=LoadLog())
-    context.cluster = Mock(read_clock_s=lambda: None, has_stopped_process=lambda: False)
+    context.cluster = Mock(read_clock_s=lambda: None)
     context.cluster.node.explain_hang = None
     return context
 
@@ -49,7 +50,7 @@ def test_an_error_of_a_check_is_reported_as_that_and_not_as_a_pause(monkeypatch,
     if check == "load":
         context.load.read_node_lines = fail
     else:
-        context.cluster.has_stopped_process = fail
+        monkeypatch.setattr(processes, "is_any_stopped", lambda folder: fail())
 
     with monitor.watch(by_name["steps"], context, Confinement(None, 2)):
         assert has_gone_on.wait(60)

@@ -4,6 +4,8 @@ import os
 import signal
 import sys
 from dataclasses import dataclass
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
@@ -21,6 +23,7 @@ class World:
     node_s: float = 7.0
     is_stopped: bool = False
     command_s: float = 0.0
+    node = SimpleNamespace(folder="node")
 
     def advance(self, seconds):
         self.monotonic_s += seconds
@@ -33,17 +36,15 @@ class World:
         self.advance(self.command_s)
         return reading_s
 
-    def has_stopped_process(self):
-        return self.is_stopped
-
 
 def find_pauses(world, *events):
     """Sample between the events, but not after the last, which is left to the end of the stage."""
     detector = PauseDetector(world, lambda: world.monotonic_s, lambda: world.wall_s)
-    for event in events:
-        detector.sample()
-        event(world)
-    detector.finish()
+    with patch.object(processes, "is_any_stopped", lambda folder: folder == "node" and world.is_stopped):
+        for event in events:
+            detector.sample()
+            event(world)
+        detector.finish()
     detector.compare_node_clock()
     return [(pause.cause, pause.seconds) for pause in detector.pauses]
 

@@ -151,7 +151,6 @@ class Kubernetes:
             swap=None,
             check_node=lambda experiment, is_fresh=False: None,
             check_processes=lambda force=False: None,
-            has_stopped_process=lambda: False,
         )
 
     def collect_logs(self, node, cluster):

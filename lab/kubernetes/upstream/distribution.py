@@ -465,7 +465,6 @@ class Installation(ControlPlane):
             read_again=self.cluster,
             has_services=self._has_services,
             read_clock_s=check.read_clock_s,
-            has_stopped_process=lambda: processes.is_any_stopped(self.node.folder),
             check_node=check.check_node,
             check_processes=check.check_processes,
             stopped_units=self._stopped_units,
