@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from lab.core.model import Cell, UsageError
 from lab.kubernetes.binaries.releases import KNOWN, Releases
-from lab.kubernetes.features.locked_gates import check_not_locked
 from lab.nodes import preflight
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
@@ -72,8 +71,6 @@ def _choose_cells(flags: TryFlags, mode: Mode, releases: Releases, distro: str) 
     cells = make_cells(releases, distro, versions, flags.gates, ())
     if not mode.compares and len(cells) > 1:
         raise UsageError(f"--find-limit searches on one node: name one version instead of {versions}")
-    for cell in cells:
-        check_not_locked(cell.gates, cell)
     return cells
 
 
