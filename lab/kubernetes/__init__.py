@@ -72,10 +72,7 @@ class Kubernetes:
         from lab.kubernetes.upstream import addons
 
         if cell.version not in self._addons:
-            obtained, errors = addons.obtain(self.releases, cell)
-            self._addons[cell.version] = obtained
-            if errors:
-                self._progress(f"warning: the cluster will have no Services or DNS: {errors}")
+            self._addons[cell.version] = addons.obtain(self.releases, cell, self._progress)
         return self._addons[cell.version]
 
     def list_addon_builds(self, cell: Cell) -> list[tuple[str, float]]:

@@ -159,7 +159,7 @@ def test_a_build_on_a_full_disk_does_not_leave_a_cluster_without_services(tmp_pa
     monkeypatch.setattr(Releases, "_fetch", Mock(side_effect=NodeError("offline")))
     monkeypatch.setattr(build, "build_kube_proxy", Mock(side_effect=NodeError("go exited with status 1")))
     with pytest.raises(DiskFull):
-        addons.obtain(Releases(cache=tmp_path, artifacts=None, progress=print), NEW)
+        addons.obtain(Releases(cache=tmp_path, artifacts=None, progress=print), NEW, print)
 
 
 def test_a_full_disk_is_not_taken_for_a_wrong_image(tmp_path, free_mib, monkeypatch):

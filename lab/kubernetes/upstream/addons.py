@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab.core.model import Cell, DiskFull, NodeError
 from lab.kubernetes.binaries.download import ChecksumError
-from lab.kubernetes.binaries.releases import COREDNS, KNOWN, KUBE_PROXY, Product, Releases
+from lab.kubernetes.binaries.releases import COREDNS, KNOWN, KUBE_PROXY, Product, Progress, Releases
 from lab.kubernetes.contract import PROJECT_FOLDER
 
 FOLDER = f"{PROJECT_FOLDER}/bin"
@@ -30,8 +30,8 @@ def list_products(cell: Cell) -> list[tuple[Product, str]]:
     return [(KUBE_PROXY, release), (COREDNS, KNOWN["coredns"])]
 
 
-def obtain(releases: Releases, cell: Cell) -> tuple[Addons, str]:
-    """Return the add-ons of a cell, and the errors of all sources if one is unavailable."""
+def obtain(releases: Releases, cell: Cell, progress: Progress) -> Addons:
+    """Return the add-ons of a cell. If one is unavailable, warn with the errors of all sources."""
     files = {}
     for product, version in list_products(cell):
         try:
@@ -39,7 +39,7 @@ def obtain(releases: Releases, cell: Cell) -> tuple[Addons, str]:
         except (ChecksumError, DiskFull):
             raise
         except NodeError as error:
-            problem = f"{product.name} {version} could not be downloaded or built"
-            return Addons(problem=problem), str(error)
+            progress(f"warning: the cluster will have no Services or DNS: {error}")
+            return Addons(problem=f"{product.name} {version} could not be downloaded or built")
         files[f"{FOLDER}/{product.binary}"] = binaries[product.binary].resolve()
-    return Addons(files=files), ""
+    return Addons(files=files)
