@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import NamedTuple
 
 from lab.core.model import Raw
 from lab.experiment.model import Experiment
@@ -13,7 +12,7 @@ from lab.observe.turns import TURNS_FILE, format_prefix
 from lab.preparation.submission.quota_trial import sort_by_turn
 from lab.stages import kernel, qos_class
 from lab.stages.common.collecting import displacement
-from lab.stages.common.collecting.context import REJECTED, PodGate, StageContext
+from lab.stages.common.collecting.context import PodGate, StageContext
 from lab.stages.common.contract import Options, Stage
 
 FAILURES_FILE = "not-running.json"
@@ -65,14 +64,6 @@ def build_stage(turns: Sequence[Sequence[str]]) -> Stage:
     return replace(TRY_STAGE, params=lambda options: params, seconds=estimate_seconds)
 
 
-class StartFailure(NamedTuple):
-    """Why a pod is not running. A rejection by the API server is an answer, and anything else is none."""
-
-    is_rejection: bool
-    text: str
-
-
-def read_failures(raw: Raw) -> dict[str, StartFailure]:
+def read_failures(raw: Raw) -> dict[str, str]:
     """Return why pods are not running, by name."""
-    texts = json.loads(raw[FAILURES_FILE])
-    return {name: StartFailure(text.startswith(REJECTED), text) for name, text in texts.items()}
+    return dict(json.loads(raw[FAILURES_FILE]))

@@ -10,6 +10,7 @@ from lab.observe.turns import TURNS_FILE
 from lab.stages import kernel
 from lab.stages.common.admissions.quota_records import read_quota_namespaces
 from lab.stages.common.admissions.records import read_admissions
+from lab.stages.common.collecting.context import REJECTED
 from lab.stages.common.contract import Options
 from lab.tools.tryout import adhoc, kernel_stage
 from tests.helpers.captures import ROOT
@@ -64,7 +65,7 @@ def test_each_turn_has_the_node_to_itself_and_all_failures_are_kept(tmp_path):
     raw = collect(host, [LIMIT_RANGE, *objects], [["a-1", "b-2"], ["c-3", "d-4"]], tmp_path)
 
     assert (list_pods(raw, 1), list_pods(raw, 2)) == (["a-1", "b-2"], ["c-3"])
-    failures = {name: failure.is_rejection for name, failure in kernel_stage.read_failures(raw).items()}
+    failures = {name: text.startswith(REJECTED) for name, text in kernel_stage.read_failures(raw).items()}
     assert failures == {"a-1": False, "d-4": True}
     assert sum(name.startswith("admission-") for name in raw) == 4
 

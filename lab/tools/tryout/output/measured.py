@@ -16,7 +16,8 @@ from lab.rules.defaults import read_pod
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admissions.records import Admission, read_admissions
-from lab.tools.tryout.kernel_stage import StartFailure, read_failures
+from lab.stages.common.collecting.context import REJECTED
+from lab.tools.tryout.kernel_stage import read_failures
 from lab.tools.tryout.output import substitutions
 from lab.tools.tryout.output.table import TableLine
 from lab.tools.why import tree
@@ -30,7 +31,7 @@ class VersionResult:
     """A pod on one version. It has either a ``failure`` or its trees."""
 
     messages: Sequence[TableLine]
-    failure: StartFailure | None = None
+    failure: str | None = None
     observed: PodTree | None = None
     computed: PodTree | None = None
     """What `lab why` says."""
@@ -61,8 +62,9 @@ class MeasuredPod:
 
     @property
     def has_failed_to_start(self) -> bool:
-        """Whether a version did not run it for another reason than a rejection."""
-        return any(result.failure and not result.failure.is_rejection for result in self.results.values())
+        """Whether a version did not run it for another reason than a rejection, which is an answer."""
+        failures = [result.failure for result in self.results.values() if result.failure is not None]
+        return any(not failure.startswith(REJECTED) for failure in failures)
 
     @property
     def is_computed_wrongly(self) -> bool:
@@ -101,17 +103,15 @@ def _iter_results(workloads: Sequence[Workload], run: Reading) -> Iterator[Versi
         yield _read_result(workload, run, admissions.get(name), failures.get(name))
 
 
-def _read_result(
-    workload: Workload, run: Reading, admission: Admission | None, failure: StartFailure | None
-) -> VersionResult:
+def _read_result(workload: Workload, run: Reading, admission: Admission | None, failure: str | None) -> VersionResult:
     messages = []
     if admission:
         deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
         messages += [TableLine(text, "yellow") for text in admission.remarks + deciding]
-    if failure:
+    if failure is not None:
         if admission and admission.qos:
             messages.append(TableLine(f"admitted as {admission.qos}", "bold"))
-        messages.append(TableLine(failure.text, "red"))
+        messages.append(TableLine(failure, "red"))
         return VersionResult(messages=messages, failure=failure)
     assert isinstance(run.observation, NodeSnapshot)
     pod = run.observation.pods[make_pod_name(workload)]
