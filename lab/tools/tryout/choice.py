@@ -7,17 +7,16 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from lab.core.model import UsageError
-from lab.tools.tryout.live import Live
 from lab.tools.tryout.modes import Cgroups, Cpu, FindLimit, Mode, Watch
 from lab.tools.tryout.request import TryFlags
 
 
-def choose_mode(flags: TryFlags) -> Mode | Live:
-    """Return the mode, or raise UsageError for flags that contradict each other or have no effect."""
-    cluster = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
+def choose_mode(flags: TryFlags) -> Mode | None:
+    """Return the mode, or None for ``--live``. Raise UsageError for flags that conflict or have no effect."""
     if flags.live:
         _reject("--live uses your cluster and starts no node: remove", _list_node_flags(flags))
-        return Live(kubectl_flags=[f"{flag}={value}" for flag, value in cluster.items() if value])
+        return None
+    cluster = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
     _reject("only --live uses your cluster: add it, or remove", _list_given(cluster))
     if not flags.real_images:
         given = _list_given({"--duration": flags.duration_s, "--find-limit": flags.find_limit})

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from lab.manifest.workloads import ACCOUNT
 from lab.tools.pods.finder import PodFinder
@@ -15,23 +14,19 @@ from lab.tools.unjudged.gaps import Gap
 from lab.tools.unjudged.printing import show_last_line, show_problems, show_unevaluated, warn_about_unused_patterns
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Live:
-    """``kubectl_flags`` select the cluster."""
-
-    kubectl_flags: Sequence[str]
-
-    def run(self, flags: TryFlags) -> int:
-        """Print the answer, and return the exit code. Here, -n only selects where the dry run takes place."""
-        versions = [f"1.{dry_run.read_minor(self.kubectl_flags)}.0"] if flags.render else []
-        finder = PodFinder(InputReader(flags.select_input()), "try", (ACCOUNT, "Namespace"), versions=versions)
-        workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
-        show_problems(finder.account.problems)
-        warn_about_unused_patterns(finder.exclusions)
-        if flags.namespace:
-            workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
-        code = dry_run.dry_run(workloads, self.kubectl_flags, finder.scopes.objects)
-        finder.account.discard(lambda entry: entry.gap is Gap.ADMISSION)
-        show_unevaluated(finder.account.unevaluated)
-        show_last_line(finder.account)
-        return code
+def run(flags: TryFlags) -> int:
+    """Print the answer, and return the exit code. Here, -n only selects where the dry run takes place."""
+    cluster = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
+    kubectl_flags = [f"{flag}={value}" for flag, value in cluster.items() if value]
+    versions = [f"1.{dry_run.read_minor(kubectl_flags)}.0"] if flags.render else []
+    finder = PodFinder(InputReader(flags.select_input()), "try", (ACCOUNT, "Namespace"), versions=versions)
+    workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
+    show_problems(finder.account.problems)
+    warn_about_unused_patterns(finder.exclusions)
+    if flags.namespace:
+        workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
+    code = dry_run.dry_run(workloads, kubectl_flags, finder.scopes.objects)
+    finder.account.discard(lambda entry: entry.gap is Gap.ADMISSION)
+    show_unevaluated(finder.account.unevaluated)
+    show_last_line(finder.account)
+    return code

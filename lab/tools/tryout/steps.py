@@ -11,10 +11,9 @@ from lab.terminal import console
 from lab.tools.check.servers import Servers
 from lab.tools.reader.file_parts import InputParts, read_parts
 from lab.tools.reader.walk import InputReader
-from lab.tools.tryout import objects, remote_check
+from lab.tools.tryout import live, objects, remote_check
 from lab.tools.tryout.choice import choose_mode
 from lab.tools.tryout.judged import Judged
-from lab.tools.tryout.live import Live
 from lab.tools.tryout.output import opening
 from lab.tools.tryout.planning import PodPlan, plan_pods, plan_without_pods
 from lab.tools.tryout.reading import find_pods, read
@@ -32,8 +31,8 @@ def try_input(flags: TryFlags, nodes: Nodes) -> int:
     :mod:`lab.tools.tryout.modes` has what each mode runs and prints, and :mod:`lab.tools.tryout.live` has ``--live``.
     """
     mode = choose_mode(flags)
-    if isinstance(mode, Live):
-        return mode.run(flags)
+    if mode is None:
+        return live.run(flags)
     trial = set_up(flags, mode, nodes)
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json), ExitStack() as folders:

@@ -3,10 +3,9 @@
 import pytest
 
 from lab.core.model import UsageError
-from lab.tools.tryout import modes
+from lab.tools.tryout import dry_run, live, modes
 from lab.tools.tryout.choice import choose_mode
 from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE
-from lab.tools.tryout.live import Live
 from lab.tools.tryout.request import TryFlags
 from lab.tools.tryout.rounds import EXTENSION_FILE
 from lab.tools.tryout.sizing import Size
@@ -42,8 +41,16 @@ def test_the_flags_decide_how_a_watch_ends():
     assert choose(real_images=True, duration_s=5, keep=True).list_stages([]) == (SAMPLING_STAGE,)
 
 
-def test_live_gets_the_flags_of_kubectl():
-    assert choose(live=True, context="prod") == Live(kubectl_flags=["--context=prod"])
+def test_live_gets_the_flags_of_kubectl(tmp_path, monkeypatch):
+    manifest = tmp_path / "pod.yaml"
+    manifest.write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, image: b}]}}")
+    passed = []
+    monkeypatch.setattr(dry_run, "dry_run", lambda workloads, flags, objects: passed.extend(flags))
+    flags = TryFlags(paths=[str(manifest)], live=True, context="prod")
+
+    assert choose_mode(flags) is None
+    live.run(flags)
+    assert passed == ["--context=prod"]
 
 
 @pytest.mark.parametrize("flags", [{}, {"duration_s": 5}, {"keep": True}, {"find_limit": True}])
