@@ -218,15 +218,10 @@ class ClusterReader:
         """Raise UsageError unless kubectl exists and has a server. Opens no connection."""
         if shutil.which("kubectl") is None:
             raise UsageError("--live reads the cluster through kubectl, which is not on PATH")
-        names = set()
-        for flag in self.flags:
-            name, _, value = flag.partition("=")
-            if value:
-                names.add(name)
-        if names & {"--server", "--cluster"} or os.environ.get("KUBERNETES_MASTER"):
+        if os.environ.get("KUBERNETES_MASTER"):
             return
         # kubectl ignores the in-cluster configuration if a flag overrides any client setting.
-        if names <= {"--namespace", "--kubeconfig"} and _is_in_cluster():
+        if all(flag.startswith("--kubeconfig=") for flag in self.flags) and _is_in_cluster():
             return
         result = self._view_config(".clusters[0].cluster.server")
         if result.returncode != 0 or not result.stdout.strip():

@@ -41,8 +41,9 @@ def test_no_request_is_sent_without_a_kubeconfig(command, config, requests, monk
     assert not requests.exists()
 
 
-def test_a_server_flag_needs_no_kubeconfig():
-    assert ClusterReader(None, None, flags=["--server=https://api.invalid"]).get_version() == "v1.36.5"
+def test_a_server_in_the_environment_needs_no_kubeconfig(monkeypatch):
+    monkeypatch.setenv("KUBERNETES_MASTER", "https://api.invalid")
+    assert ClusterReader(None, None).get_version() == "v1.36.5"
 
 
 def test_in_cluster_configuration_needs_a_token_and_no_overrides(requests, tmp_path, monkeypatch):
