@@ -9,7 +9,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
-from typing import NamedTuple
 
 from lab.answers.differences import Difference, Direction, Impact, compare_answers, pair_answers
 from lab.answers.documents import Answers, Source, read_answers
@@ -291,22 +290,13 @@ def _are_copies(a: Side, b: Side) -> bool:
     return a.measurements == b.measurements and (old != new or len(a.cells) > 1)
 
 
-class AttemptChanges(NamedTuple):
-    """What differs between two attempts, the values that only one has, and the raw files that cannot be read."""
-
-    changes: list[Quantity]
-    one_sided: list[Quantity]
-    unreadable: Sequence[str]
-
-
-def compare_attempts(a: Side, b: Side, find: FindSubject) -> AttemptChanges:
-    """Compare two sides of one attempt each, whose pods come from no experiment's files."""
+def compare_attempts(a: Side, b: Side, find: FindSubject) -> Diff:
+    """Compare the values and answers of two sides of one attempt each, whose pods come from no experiment's files."""
     pairs = pair_cells(a.cells, b.cells)
-    [answers] = _compare_answers(pairs, [""], dict.fromkeys(b.stages, find))
+    answers = _compare_answers(pairs, [""], dict.fromkeys(b.stages, find))
     rows = _compare_quantities(a, b, pairs, [""])
-    changes = [_explain(row, find, [answers]) for row in rows if row.change == "changed"]
-    one_sided = [row for row in rows if row.change == "missing"]
-    return AttemptChanges([*changes, *answers.rows], one_sided, answers.unreadable)
+    explained = [_explain(row, find, answers) if row.change == "changed" else row for row in rows]
+    return Diff(a=a, b=b, effects=(), rows=explained, contrast=Contrast(), answers=answers)
 
 
 def _find_subjects(pairs: Sequence[Pair], experiment: Experiment, root: Path) -> dict[str, FindSubject]:

@@ -104,13 +104,13 @@ def _compare_pair(old: Measured, new: Measured, titles: Mapping[str, str], said:
     }
     sides = (build_attempt_side(old.reading), build_attempt_side(new.reading))
     result = diff.compare_attempts(*sides, lambda pod: subjects.get(pod, NODE))
-    quantities = [row for row in result.changes if _is_about_the_input(row, subjects, new.is_watch)]
+    quantities = [row for row in result.list_changes() if _is_about_the_input(row, subjects, new.is_watch)]
     if new.is_watch:
         outcomes, unknown = _compare_outcomes(old, new, subjects, quantities)
         quantities += outcomes
     else:
         unknown = {*read_failures(old.reading.raw()), *read_failures(new.reading.raw())}
-        unknown |= {row.key[1] for row in result.one_sided}
+        unknown |= {row.key[1] for row in result.rows if row.change == "missing"}
     changed = {row.owner for row in quantities if row.impact < Impact.FIELD}
     unchanged = {name: subject for name, subject in subjects.items() if subject not in changed}
     is_known = {name: name not in unknown and not result.unreadable for name in unchanged}
