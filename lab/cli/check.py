@@ -96,7 +96,7 @@ def check(
     releases = Releases(cache=get_cache_folder(), artifacts=artifacts, progress=console.say)
     cells = _choose_cells(releases, versions, gate or ())
     exclusions = Exclusions(exclude or (), paths)
-    servers = Servers(releases=releases, cache=get_cache_folder(), log=console.say)
+    servers = Servers(releases=releases, cache=get_cache_folder())
     with open_values(values or ()) as files:
         selection = InputSelection(
             listing=Listing(paths, exclusions),

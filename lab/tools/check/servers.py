@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -31,7 +31,6 @@ class Servers:
 
     releases: Releases
     cache: Path
-    log: Callable[[str], None]
     _binaries: dict[Cell, Binaries | None] = field(default_factory=dict)
 
     def find_kubectl(self, cells: Sequence[Cell]) -> str:
@@ -72,7 +71,7 @@ class Servers:
         with ThreadPoolExecutor(len(cells)) as pool, ExitStack() as stack:
             servers = {}
             for cell in available:
-                self.log(f"{cell.label}: asking the API server")
+                console.say(f"{cell.label}: asking the API server")
                 servers[cell] = stack.enter_context(api_server.start(self.cache, self.releases, cell))
             futures = {}
             for cell, server in servers.items():

@@ -53,7 +53,7 @@ def _check_first(
     """Return the report from local nodes. The verdict of the API servers is printed whatever happens to the pods."""
     # Only the pods of a chart depend on the servers. Any other problem with the pods is reported before they start.
     source = None if parts.charts else find_pods(trial, reader, parts, {})
-    servers = Servers(releases=trial.releases, cache=trial.nodes.cache, log=console.say)
+    servers = Servers(releases=trial.releases, cache=trial.nodes.cache)
     exchanges = servers.ask(trial.cells, parts)
     source = source or find_pods(trial, reader, parts, exchanges)
     verdict, judged = objects.conclude(trial, source, exchanges)
