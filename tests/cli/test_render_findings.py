@@ -391,7 +391,7 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0
     assert runs == [([34], 2, None), ([35, 36], 2, "Always")]
 
-    monkeypatch.setattr("lab.tools.tryout.dry_run.read_minor", lambda flags: 34)
+    monkeypatch.setattr("lab.tools.tryout.dry_run.read_minor", lambda context, kubeconfig: 34)
     monkeypatch.setattr("lab.tools.tryout.dry_run.dry_run", lambda workloads, *_: record(workloads, ""))
     run("try . --render --live")
     assert runs[-1] == ("", 2, None)

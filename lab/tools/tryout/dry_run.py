@@ -35,19 +35,21 @@ _REFERENCES = {
 """The kinds that admission looks up for a pod, with the fields that name the object or must agree with it."""
 
 
-def read_minor(flags: Sequence[str]) -> int:
+def read_minor(context: str | None, kubeconfig: str | None) -> int:
     """Return the minor version of the cluster."""
     try:
-        return parse_minor(ClusterReader(None, None, flags=flags).get_version())
+        return parse_minor(ClusterReader(context, kubeconfig).get_version())
     except (NoClusterError, KubectlError) as error:
         raise NodeError(str(error)) from None
 
 
-def dry_run(workloads: Sequence[Workload], flags: Sequence[str], objects: Sequence[Object] = ()) -> int:
+def dry_run(
+    workloads: Sequence[Workload], context: str | None, kubeconfig: str | None, objects: Sequence[Object] = ()
+) -> int:
     """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
     rows = []
     try:
-        cluster = ClusterReader(None, None, flags=flags)
+        cluster = ClusterReader(context, kubeconfig)
         for workload in workloads:
             qos, reason = _submit(_leave_out_missing(workload, objects, cluster), cluster)
             rows.append([printable(workload.title), printable(qos), printable(reason)])

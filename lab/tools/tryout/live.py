@@ -16,16 +16,14 @@ from lab.tools.unjudged.printing import show_last_line, show_problems, show_unev
 
 def run(flags: TryFlags) -> int:
     """Print the answer, and return the exit code. Here, -n only selects where the dry run takes place."""
-    cluster = {"--context": flags.context, "--kubeconfig": flags.kubeconfig}
-    kubectl_flags = [f"{flag}={value}" for flag, value in cluster.items() if value]
-    versions = [f"1.{dry_run.read_minor(kubectl_flags)}.0"] if flags.render else []
+    versions = [f"1.{dry_run.read_minor(flags.context, flags.kubeconfig)}.0"] if flags.render else []
     finder = PodFinder(InputReader(flags.select_input()), "try", (ACCOUNT, "Namespace"), versions=versions)
     workloads = collect_workloads(finder, finder.stream(), finder.listing.name)
     show_problems(finder.account.problems)
     warn_about_unused_patterns(finder.exclusions)
     if flags.namespace:
         workloads = [replace(workload, placed_in=flags.namespace) for workload in workloads]
-    code = dry_run.dry_run(workloads, kubectl_flags, finder.scopes.objects)
+    code = dry_run.dry_run(workloads, flags.context, flags.kubeconfig, finder.scopes.objects)
     finder.account.discard(lambda entry: entry.gap is Gap.ADMISSION)
     show_unevaluated(finder.account.unevaluated)
     show_last_line(finder.account)

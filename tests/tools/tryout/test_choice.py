@@ -41,16 +41,16 @@ def test_the_flags_decide_how_a_watch_ends():
     assert choose(real_images=True, duration_s=5, keep=True).list_stages([]) == (SAMPLING_STAGE,)
 
 
-def test_live_gets_the_flags_of_kubectl(tmp_path, monkeypatch):
+def test_live_gets_the_context(tmp_path, monkeypatch):
     manifest = tmp_path / "pod.yaml"
     manifest.write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, image: b}]}}")
     passed = []
-    monkeypatch.setattr(dry_run, "dry_run", lambda workloads, flags, objects: passed.extend(flags))
+    monkeypatch.setattr(dry_run, "dry_run", lambda workloads, context, kubeconfig, objects: passed.append(context))
     flags = TryFlags(paths=[str(manifest)], live=True, context="prod")
 
     assert choose_mode(flags) is None
     live.run(flags)
-    assert passed == ["--context=prod"]
+    assert passed == ["prod"]
 
 
 @pytest.mark.parametrize("flags", [{}, {"duration_s": 5}, {"keep": True}, {"find_limit": True}])

@@ -36,8 +36,8 @@ def test_only_an_invalid_workload_is_rejected(monkeypatch, capsys, error, kinds,
         assert obj["metadata"] == {"generateName": "hello-1-", "labels": obj["metadata"]["labels"]}
         return CompletedProcess((), 0, json.dumps(obj | {"status": {"qosClass": "BestEffort"}}).encode(), b"")
 
-    monkeypatch.setattr(dry_run, "ClusterReader", lambda *args, flags: SimpleNamespace(flags=flags, dry_run=respond))
-    dry_run.dry_run(parse_workloads(json.dumps(JOB), "job.yaml"), [])
+    monkeypatch.setattr(dry_run, "ClusterReader", lambda *args: SimpleNamespace(dry_run=respond))
+    dry_run.dry_run(parse_workloads(json.dumps(JOB), "job.yaml"), None, None)
 
     assert submitted == kinds
     assert text in " ".join(capsys.readouterr().out.split())
@@ -65,8 +65,8 @@ def test_the_claims_of_a_stateful_set_come_before_its_pod(monkeypatch, capsys, e
 
     spec = {"template": TEMPLATE, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
     stateful_set = JOB | {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec}
-    monkeypatch.setattr(dry_run, "ClusterReader", lambda *args, flags: SimpleNamespace(flags=flags, dry_run=respond))
-    dry_run.dry_run(parse_workloads(json.dumps(stateful_set), "set.yaml"), [])
+    monkeypatch.setattr(dry_run, "ClusterReader", lambda *args: SimpleNamespace(dry_run=respond))
+    dry_run.dry_run(parse_workloads(json.dumps(stateful_set), "set.yaml"), None, None)
 
     assert submitted == kinds
     assert text in " ".join(capsys.readouterr().out.split())
