@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -20,9 +21,9 @@ from lab.results.contrast import combine, contrast, list_doubts
 from lab.results.grid import build_grid
 from lab.results.identity.compare import name_inputs
 from lab.results.identity.stored import identify, list_changes
-from lab.results.importing import Offer, count_offers, plan_import, store_offers
+from lab.results.importing import Offer, plan_import, store_offers
 from lab.results.reading import read
-from lab.results.store import Attempt, Store
+from lab.results.store import QUICK_RUN, Attempt, Store
 from lab.terminal import console
 
 _REMEDIES = (
@@ -51,7 +52,7 @@ def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
     if problems := _list_problems(known, new, reader.experiment):
         raise ResultsError("\n".join(["--add changed nothing. With these attempts:", *problems, *_REMEDIES]))
     stored = store_offers(offers, store)
-    _report(offers, known)
+    report_offers(offers, known)
     _report_replacements(known, new, reader.experiment)
     _report_contrast(known, stored, reader)
 
@@ -138,11 +139,23 @@ def _report_contrast(known: Sequence[Attempt], stored: Sequence[Attempt], reader
         console.warn(text)
 
 
-def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:
-    tally = count_offers(offers, known)
-    added = f"{count(tally.added, 'attempt')} added"
+def report_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:
+    """Count each offer once. A copy of a ``known`` attempt that counts is a duplicate, whatever the claims are now."""
+    valid = {attempt.measurement for attempt in known if attempt.is_counted}
+    added = 0
+    duplicates = 0
+    exclusions: Counter[str] = Counter()
+    for offer in offers:
+        attempt = offer.attempt
+        if not attempt.is_counted and attempt.measurement not in valid:
+            exclusions["; ".join(attempt.exclusion_reasons) or QUICK_RUN] += 1
+        elif offer.is_new:
+            added += 1
+        else:
+            duplicates += 1
+    text = f"{count(added, 'attempt')} added"
     if reference := sum(offer.is_new and offer.attempt.is_counted and offer.attempt.is_reference for offer in offers):
-        added += f" ({reference} as reference, because they came with the lab)"
-    console.note(f"--add: {added}, {tally.duplicates} already here, {tally.exclusions.total()} not counted.")
-    for reason, number in tally.exclusions.items():
+        text += f" ({reference} as reference, because they came with the lab)"
+    console.note(f"--add: {text}, {duplicates} already here, {exclusions.total()} not counted.")
+    for reason, number in exclusions.items():
         console.warn(f"{count(number, 'attempt')} not counted: {reason}")

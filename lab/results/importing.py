@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from lab.claims import history, ranges
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
-from lab.results.store import QUICK_RUN, Attempt, Store
+from lab.results.store import Attempt, Store
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,15 +17,6 @@ class Offer:
     attempt: Attempt
     prior: PriorClaims
     is_new: bool
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Tally:
-    """What becomes of some offers. Each is counted once; ``exclusions`` has their numbers by reason."""
-
-    added: int
-    duplicates: int
-    exclusions: Counter[str]
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
@@ -58,23 +48,6 @@ def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> lis
             store_prior_claims(adopted, offer.prior)
             stored.append(adopted)
     return stored
-
-
-def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
-    """Count the offers. A copy of a ``known`` attempt that counts is a duplicate, whatever the claims are now."""
-    valid = {attempt.measurement for attempt in known if attempt.is_counted}
-    added = 0
-    duplicates = 0
-    exclusions: Counter[str] = Counter()
-    for offer in offers:
-        attempt = offer.attempt
-        if not attempt.is_counted and attempt.measurement not in valid:
-            exclusions["; ".join(attempt.exclusion_reasons) or QUICK_RUN] += 1
-        elif offer.is_new:
-            added += 1
-        else:
-            duplicates += 1
-    return Tally(added=added, duplicates=duplicates, exclusions=exclusions)
 
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:

@@ -4,10 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from lab.cli.adding import report_offers
 from lab.report.omissions import describe_mixed, describe_omissions
 from lab.results.choice import format_attempt
 from lab.results.grid import build_grid
-from lab.results.importing import count_offers, plan_import, store_offers
+from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.helpers.captures import claims
@@ -96,7 +97,7 @@ def test_every_form_of_a_folder_has_its_name(lab, folder, name):
     assert format_attempt(replace(attempt, path=attempt.path.with_name(folder))) == f"{NEW.name} class {name}"
 
 
-def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path):
+def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path, capsys):
     file = replace(lab.claims, claims=claims())
     digests = [claim.digest for claim in file.claims]
     there = replace(lab, store=Store(tmp_path / "there"))
@@ -107,10 +108,14 @@ def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path):
     offered = there.store.attempts() + there.store.attempts(quick=True)
 
     offers = plan_import(offered + offered[-2:], [known], file)
-    tally = count_offers(offers, [known])
+    capsys.readouterr()
+    report_offers(offers, [known])
+    totals, *warnings = capsys.readouterr().err.splitlines()
     stored = store_offers(offers, lab.store)
 
-    assert (tally.added, tally.duplicates, sorted(tally.exclusions.values())) == (1, 2, [1, 2])
+    assert totals.startswith("--add: 1 attempt added")
+    assert totals.endswith("2 already here, 3 not counted.")
+    assert sorted(line.split()[1] for line in warnings) == ["1", "2"]
     assert [(attempt.is_counted, attempt.is_reference) for attempt in stored] == [
         (False, False),
         (True, True),
