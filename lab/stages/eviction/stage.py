@@ -5,10 +5,9 @@ A memory hog outside all pods keeps MemAvailable below the threshold. The order 
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
@@ -292,50 +291,42 @@ def _read_hog(raw: Raw, evictions: Evictions) -> list[Addition]:
     return [Addition(decision=decisions.HOG, pods=order, evictions=len(order)) for order in evictions.orders or ()]
 
 
-def _declare_use(stage: str) -> PodUse:
-    return PodUse(
-        settings=("pods", "objects"),
-        needs_running_pods=True,
-        describe_unmet=partial(describe_unmet, stage),
-        companions=lambda experiment: HELPER_PODS,
-        name_pods=lambda experiment: shorten_names(select_pods(stage, experiment)).values(),
-        read_pods=lambda raw, view: shorten_names(json.loads(raw["plan.json"])["cases"]).values(),
-        plan_additions=partial(_plan_hog, stage),
-        read_additions=_read_hog,
+def _declare(stage: str, title: str, choose_params: Callable[[Options], dict[str, Any]]) -> Stage[Evictions]:
+    return Stage(
+        name=stage,
+        fits_one_core=True,
+        title=title,
+        version=3,
+        scripts=("labnode.py", "working_set.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),
+        pods=partial(select_pods, stage),
+        use=PodUse(
+            settings=("pods", "objects"),
+            needs_running_pods=True,
+            describe_unmet=partial(describe_unmet, stage),
+            companions=lambda experiment: HELPER_PODS,
+            name_pods=lambda experiment: shorten_names(select_pods(stage, experiment)).values(),
+            read_pods=lambda raw, view: shorten_names(json.loads(raw["plan.json"])["cases"]).values(),
+            plan_additions=partial(_plan_hog, stage),
+            read_additions=_read_hog,
+        ),
+        manifests=partial(manifests, stage),
+        params=choose_params,
+        seconds=lambda experiment, options: estimate(stage, experiment) * choose_params(options)["repetitions"],
+        validate=partial(validate, stage),
+        collect=partial(collect, stage),
+        parse=parse,
+        record=RECORD,
+        tables=tables,
+        notes=notes,
+        remarks=remarks,
+        explain_missing=explain_missing,
+        is_final=lambda evictions: evictions.is_valid and not any(entry.problems for entry in evictions.repetitions),
     )
 
 
-STAGE = Stage(
-    name="eviction",
-    fits_one_core=True,
-    title="Eviction order under memory pressure",
-    version=3,
-    scripts=("labnode.py", "working_set.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),
-    pods=partial(select_pods, "eviction"),
-    use=_declare_use("eviction"),
-    manifests=partial(manifests, "eviction"),
-    params=params,
-    seconds=lambda experiment, options: estimate("eviction", experiment) * params(options)["repetitions"],
-    validate=partial(validate, "eviction"),
-    collect=partial(collect, "eviction"),
-    parse=parse,
-    record=RECORD,
-    tables=tables,
-    notes=notes,
-    remarks=remarks,
-    explain_missing=explain_missing,
-    is_final=lambda evictions: evictions.is_valid and not any(entry.problems for entry in evictions.repetitions),
-)
-
-PRIORITY_STAGE = dataclasses.replace(
-    STAGE,
-    name="eviction-priority",
-    title="Eviction order with one pod of lower priority",
-    validate=partial(validate, "eviction-priority"),
-    pods=partial(select_pods, "eviction-priority"),
-    use=_declare_use("eviction-priority"),
-    manifests=partial(manifests, "eviction-priority"),
-    params=lambda options: {**params(options), "repetitions": 1},
-    seconds=lambda experiment, options: estimate("eviction-priority", experiment),
-    collect=partial(collect, "eviction-priority"),
+STAGE = _declare("eviction", "Eviction order under memory pressure", params)
+PRIORITY_STAGE = _declare(
+    "eviction-priority",
+    "Eviction order with one pod of lower priority",
+    lambda options: {**params(options), "repetitions": 1},
 )
