@@ -5,8 +5,9 @@ The kubelet's ``availableBytes`` decides. Unlike MemAvailable, it counts active 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import TypeVar
 
 from lab.core.model import JSON, CommandError, NodeError, ParseError, WaitTimeout
 from lab.kubernetes.client.kubectl import parse_object
@@ -18,6 +19,7 @@ from lab.nodes.host import Deadline
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.eviction.threshold import select_threshold
 
+T = TypeVar("T")
 SAMPLE_S = 45.0
 """The time limit for a new sample of the node's memory. The kubelet takes one every 10 to 20 seconds."""
 
@@ -26,7 +28,6 @@ SAMPLE_S = 45.0
 class Headroom:
     """The kubelet's sample of the node's memory before the pods start, and what they will need of it."""
 
-    sampled_at: str
     available_mib: int
     pods_mib: int
     capacity_mib: int
@@ -45,27 +46,45 @@ class Headroom:
         )
 
 
+def wait_for_sample(
+    ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
+) -> tuple[T, str]:
+    """Return the figures of a sample that is new or that ``is_enough``, and its summary. May raise WaitTimeout."""
+    times: set[str] = set()
+
+    def probe() -> tuple[tuple[T, str] | None, str]:
+        try:
+            summary = query_kubelet(ctx.host, ctx.cluster.credentials_folder, pressure.SUMMARY)
+            sample = pressure.parse_sample(summary, ctx.cluster.texts["configz.json"], ("evictionHard",))
+            figures = read(sample)
+        except (CommandError, ParseError) as error:
+            return None, str(error)
+        times.add(sample.sampled_at)
+        if len(times) > 1 or is_enough(figures):
+            return (figures, summary), ""
+        return None, f"no sample since {sample.sampled_at}"
+
+    return poll(ctx, "the node's available memory", probe, Deadline.after(SAMPLE_S), trust_s=SAMPLE_S)
+
+
 def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
     """Raise NodeError if the pods alone would cause evictions. Return None if the kubelet gives no current figure.
 
     The first sample can be older than the last reset of the node, so only a later one can prove a shortage.
     """
-    samples: list[Headroom] = []
 
-    def probe() -> tuple[tuple[Headroom, str] | None, str]:
-        try:
-            summary = query_kubelet(ctx.host, ctx.cluster.credentials_folder, pressure.SUMMARY)
-            sample = _parse_headroom(summary, ctx.cluster.texts["configz.json"], pods_mib)
-        except (CommandError, ParseError) as error:
-            return None, str(error)
-        samples.append(sample)
-        if sample.left_mib > 0 or sample.sampled_at != samples[0].sampled_at:
-            return (sample, summary), ""
-        return None, f"no sample since {sample.sampled_at}"
+    def read(sample: pressure.NodeMemorySample) -> Headroom:
+        config = parse_object(ctx.cluster.texts["configz.json"])["kubeletconfig"]
+        capacity_mib = sample.available_mib + sample.used_mib
+        return Headroom(
+            available_mib=sample.available_mib,
+            pods_mib=pods_mib,
+            capacity_mib=capacity_mib,
+            threshold_mib=select_threshold(config, capacity_mib).mib,
+        )
 
     try:
-        deadline = Deadline.after(SAMPLE_S)
-        headroom, summary = poll(ctx, "the node's available memory", probe, deadline, trust_s=SAMPLE_S)
+        headroom, summary = wait_for_sample(ctx, read, lambda figures: figures.left_mib > 0)
     except WaitTimeout as error:
         ctx.progress(f"cannot check that the pods fit: {error}")
         return None
@@ -96,19 +115,6 @@ def check_not_evicted(pods: Mapping[str, JSON], node: Node, headroom: Headroom |
             raise NodeError(" ".join(sentences))
     first = next(iter(evicted.values()))
     raise NodeError(f"{event}: {first.message.strip()}")
-
-
-def _parse_headroom(summary: str, configz: str, pods_mib: int) -> Headroom:
-    sample = pressure.parse_sample(summary, configz, ("evictionHard",))
-    config = parse_object(configz)["kubeletconfig"]
-    capacity_mib = sample.available_mib + sample.used_mib
-    return Headroom(
-        sampled_at=sample.sampled_at,
-        available_mib=sample.available_mib,
-        pods_mib=pods_mib,
-        capacity_mib=capacity_mib,
-        threshold_mib=select_threshold(config, capacity_mib).mib,
-    )
 
 
 def _suggest_node(node: Node, headroom: Headroom | None) -> str:

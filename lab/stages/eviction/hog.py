@@ -8,17 +8,15 @@ from contextlib import suppress
 from dataclasses import asdict
 from typing import NoReturn
 
-from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
+from lab.core.model import NodeError, ParseError, WaitTimeout
 from lab.experiment.schema import NAMESPACE
 from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.kubelet import pressure
-from lab.kubernetes.kubelet.readback import query_kubelet
-from lab.nodes.host import Deadline
 from lab.observe.lines import parse_records
-from lab.stages.common.collecting.context import RunningPod, StageContext, poll
+from lab.stages.common.collecting.context import RunningPod, StageContext
 from lab.stages.eviction.crossing import Available, find_miss
-from lab.stages.eviction.headroom import SAMPLE_S
+from lab.stages.eviction.headroom import wait_for_sample
 from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold
 
 SPARED_HOLD_S = 30
@@ -71,23 +69,16 @@ def _choose_target_mib(ctx: StageContext, threshold: Threshold, number: int) -> 
     The kubelet's first sample can be older than the pods' allocations, so only a later one can lower the target.
     """
     highest_mib = min(int(ctx.params["target_mib"]), threshold.target_mib)
-    times: set[str] = set()
 
-    def probe() -> tuple[Available | None, str]:
-        try:
-            summary = query_kubelet(ctx.host, ctx.cluster.credentials_folder, pressure.SUMMARY)
-            sample = pressure.parse_sample(summary, ctx.cluster.texts["configz.json"], ("evictionHard",))
-            kernel_mib, cache_mib = pressure.read_meminfo_mib(ctx.host, "MemAvailable", "Active(file)")
-        except (CommandError, ParseError) as error:
-            return None, str(error)
-        times.add(sample.sampled_at)
-        figures = Available(kubelet_mib=sample.available_mib, kernel_mib=kernel_mib, active_cache_mib=cache_mib)
-        if len(times) > 1 or figures.choose_target_mib(threshold.mib, highest_mib) == highest_mib:
-            return figures, ""
-        return None, f"no sample since {sample.sampled_at}"
+    def read(sample: pressure.NodeMemorySample) -> Available:
+        kernel_mib, cache_mib = pressure.read_meminfo_mib(ctx.host, "MemAvailable", "Active(file)")
+        return Available(kubelet_mib=sample.available_mib, kernel_mib=kernel_mib, active_cache_mib=cache_mib)
+
+    def keeps_target(figures: Available) -> bool:
+        return figures.choose_target_mib(threshold.mib, highest_mib) == highest_mib
 
     try:
-        available = poll(ctx, "the node's available memory", probe, Deadline.after(SAMPLE_S), trust_s=SAMPLE_S)
+        available, _ = wait_for_sample(ctx, read, keeps_target)
     except WaitTimeout as error:
         ctx.progress(f"cannot check that the hog will cross the threshold: {error}")
         return highest_mib
