@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.kubernetes.client.status import ContainerStatus
+from lab.observe.node import ObservedContainer, ObservedPod
 from lab.observe.pods import Container, ListedPod
 from lab.observe.raw_lines import RawLine
 from lab.observe.starvation import Starvation, Waits
@@ -43,8 +44,9 @@ class Ending:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StepContainer(ContainerRecord):
-    """A container after a step. It has no status if its pod no longer exists."""
+    """A container after a step. It has no status and is not ``observed`` on the node if its pod no longer exists."""
 
+    observed: ObservedContainer | None = None
     termination: Event | None
     logs: Sequence[ContainerLog] | None
     locate_in_status: Callable[..., RawLine] = lambda *path: ""
@@ -61,12 +63,14 @@ class StepContainer(ContainerRecord):
 
 
 def read_containers(
-    pod: ListedPod, ending: Ending, events: Sequence[Event], waits: Waits, *, now_s: float, counts_unstarted: bool
+    item: ObservedPod, ending: Ending, events: Sequence[Event], waits: Waits, *, now_s: float, counts_unstarted: bool
 ) -> dict[str, StepContainer]:
-    """Return the containers of a pod. With ``counts_unstarted``, one that never started has 0 restarts."""
+    """Return the containers of a listed pod. With ``counts_unstarted``, one that never started has 0 restarts."""
+    pod = item.listed
+    assert pod is not None
     starved = find_starved_containers(pod, events, waits, now_s)
     containers = {}
-    for container in pod.containers:
+    for container, observed in zip(pod.containers, item.containers, strict=True):
         name = container.name
         status = container.status
         own_events = select_events(events, pod.uid, name)
@@ -74,6 +78,7 @@ def read_containers(
         termination = ending.terminations.get(name)
         run = _read_run(status)
         containers[name] = StepContainer(
+            observed=observed,
             status=status,
             events=own_events,
             ready=status.ready,

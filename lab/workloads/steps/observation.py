@@ -338,7 +338,7 @@ def _parse_snapshot(
     pods = {}
     for name, pod in listed.items():
         containers = read_containers(
-            pod, endings[name], timeline.events, waits, now_s=time_s, counts_unstarted=counts_unstarted
+            observed[name], endings[name], timeline.events, waits, now_s=time_s, counts_unstarted=counts_unstarted
         )
         pods[name] = PodSnapshot(
             listed=pod,

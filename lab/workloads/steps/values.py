@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.partial_text import PartialList, UnknownPart, find_unknown_part, get_visible_start
-from lab.observe.node import ObservedContainer
 from lab.observe.starvation import to_unknown_part
 from lab.rules.messages import REJECTED
 from lab.stages.common.values import pod_values
@@ -55,14 +54,6 @@ WATCH_GAP = UnknownPart("may lack a pod, because the watch of the API server had
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
-@dataclass(frozen=True, slots=True)
-class MeasuredContainer:
-    """A container after a step, and its state on the node."""
-
-    record: StepContainer
-    measured: ObservedContainer
-
-
 def _check_starvation(pod: PodSnapshot) -> UnknownPart | None:
     return to_unknown_part(pod.container_starvation)
 
@@ -104,11 +95,6 @@ def _list_newly_ready(state: Snapshot) -> list[str] | None:
 
 def _read_hangs(step: StepResult) -> str | None:
     return step.hangs if view_hangs(step) is step.hangs else None
-
-
-def _select_containers(pod: PodSnapshot) -> dict[str, MeasuredContainer]:
-    measured = pod_values.select_containers(pod.observed)
-    return {name: MeasuredContainer(record, measured[name]) for name, record in pod.containers.items()}
 
 
 def _select_evictions(state: Snapshot) -> dict[int, Eviction]:
@@ -239,8 +225,12 @@ EXIT = Include[StepContainer](
     Record([container_values.EXIT_CODE]), lambda container: container if container.termination else None
 )
 CONTAINER_LOGS = Include[StepContainer](LOGS, lambda container: container.logs)
-CONTAINER_RECORD = Record[Any](
-    [container_values.RESTARTS, replace(container_values.ENDED, convert=_convert_reason)],
+CONTAINER = Record[Any](
+    [
+        Include(pod_values.CONTAINER, lambda container: container.observed),
+        container_values.RESTARTS,
+        replace(container_values.ENDED, convert=_convert_reason),
+    ],
     extras=[
         EXIT,
         container_values.READY,
@@ -250,16 +240,13 @@ CONTAINER_RECORD = Record[Any](
         replace(container_values.OOM_KILLS, rule=pod_values.COUNTER),
         replace(container_values.RUN_TIME, rule=SHUTDOWN),
     ],
-)
-CONTAINER = Record[MeasuredContainer](
-    [Include(pod_values.CONTAINER, lambda item: item.measured), Include(CONTAINER_RECORD, lambda item: item.record)],
     locate=CONTAINER_TITLE,
 )
 
 POD = Record[PodSnapshot](
     [
         Include(pod_values.POD_ITSELF, lambda pod: pod.observed),
-        Collection("containers", CONTAINER, _select_containers, "container"),
+        Collection("containers", CONTAINER, lambda pod: pod.containers, "container"),
         Include(pod_values.VOLUMES, lambda pod: pod.observed),
         # That of the first container. A pod's only container has this row itself.
         Field(

@@ -106,8 +106,7 @@ def _list_first_oom_score_adjs(pod: ObservedPod) -> list[int]:
     return list(pod.first.oom_score_adjs) if pod.first else []
 
 
-def select_containers(pod: ObservedPod) -> dict[str, ObservedContainer]:
-    """Return the containers of a pod by name."""
+def _select_containers(pod: ObservedPod) -> dict[str, ObservedContainer]:
     return {container.name: container for container in pod.containers}
 
 
@@ -224,7 +223,7 @@ POD_ITSELF = Record[ObservedPod](
 POD = Record[ObservedPod](
     [
         Include(POD_ITSELF, lambda pod: pod),
-        Collection("containers", CONTAINER, select_containers, "container"),
+        Collection("containers", CONTAINER, _select_containers, "container"),
         Include(VOLUMES, lambda pod: pod),
     ],
     locate=locate_pod,
