@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
-from typing import NamedTuple
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Raw
@@ -150,11 +149,6 @@ LogLine = tuple[str, EvictionEvent]
 """The source and the content of a line of the kubelet's log."""
 
 
-class _ContainerName(NamedTuple):
-    uid: str
-    name: str
-
-
 class Timeline:
     """The events of consecutive periods. Each is reported once, for the period in which it became known."""
 
@@ -163,7 +157,7 @@ class Timeline:
         self._seen: set[tuple[Kind, str, str, Hashable]] = set()
         self._names: dict[str, str] = {}
         self._uids: dict[str, str] = {}
-        self._containers: dict[str, _ContainerName] = {}
+        self._containers: dict[str, tuple[str, str]] = {}
         """The pod's UID and the container's name by container ID."""
         self._counts: dict[tuple[Kind, str, str, Probe | Hook | None], int] = {}
         self._readiness: dict[str, list[bool]] = {}
@@ -182,7 +176,7 @@ class Timeline:
         self._learn_other_namespaces(listed)
         for container_id, (uid, name) in evidence.containers.items():
             if uid in self._names:
-                self._containers[container_id] = _ContainerName(uid, name)
+                self._containers[container_id] = (uid, name)
 
         new: list[Event] = []
         if evidence.kernel_log:
@@ -260,7 +254,7 @@ class Timeline:
             self._names.setdefault(uid, name)
             self._uids[name] = uid
             if line.kind in ("exited", "signalled"):
-                self._containers[_get_id(line)] = _ContainerName(uid, line.detail["containerName"])
+                self._containers[_get_id(line)] = (uid, line.detail["containerName"])
         for pod in pods:
             self._names[pod.uid] = pod.name
             self._uids[pod.name] = pod.uid
@@ -277,7 +271,7 @@ class Timeline:
     def _learn_containers(self, pod: ListedPod) -> None:
         for container in pod.containers:
             for container_id in container.status.ids:
-                self._containers[container_id] = _ContainerName(pod.uid, container.name)
+                self._containers[container_id] = (pod.uid, container.name)
 
     def _read_kubelet_log(self, lines: Sequence[LogLine], earlier_uids: dict[str, str]) -> Iterator[Candidate]:
         for source, line in lines:
@@ -363,7 +357,8 @@ class Timeline:
         if not container_id:
             return UNKNOWN_CONTAINER
         if container_id in self._containers:
-            return self._containers[container_id].name
+            _, name = self._containers[container_id]
+            return name
         containers_by_uid = {pod.uid: pod.containers for pod in pods}
         names = []
         for container in containers_by_uid.get(uid, ()):
