@@ -27,11 +27,13 @@ from dataclasses import dataclass, field, replace
 from lab.core.formatting import count
 from lab.core.model import JSON, ParseError, Raw
 from lab.core.partial_text import UnknownPart
+from lab.nodes import find_provider
 from lab.observe.cpu_times import subtract_cpu_times
-from lab.observe.steal_advice import PROVIDER, advise_on_steal
 
 LOAD_FILE = "load.jsonl"
 """Attempts of revisions before 5 lack it, and count as not starved."""
+PROVIDER = "provider"
+"""The key under which the provider of an attempt is added to its raw output when it is read. It is never stored."""
 WAIT_PER_RUN = 1.5
 LEAST_WAIT_S = 1.0
 LEAST_SHARE = 0.1
@@ -128,7 +130,7 @@ class Starvation:
                 "in an experiment, set `cpus` under [node], or `contention = true` if the pods are meant to compete"
             )
         if self.cause is Bottleneck.HYPERVISOR:
-            return advise_on_steal(self.provider)
+            return find_provider(self.provider).steal_remedy
         if self.other_cores < LEAST_OTHER_CORES:
             return "this machine has too few CPUs for the node, so run fewer pods or give the node fewer CPUs"
         return "measure again when this machine is quieter, or one version at a time"

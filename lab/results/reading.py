@@ -11,7 +11,7 @@ from lab.claims import history, ranges
 from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Judgement, Verdict, combine_exit_codes, get_exit_code
 from lab.core.old_rules import OldRule
-from lab.observe.steal_advice import PROVIDER
+from lab.observe.starvation import PROVIDER
 from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt

@@ -2,8 +2,7 @@
 
 import pytest
 
-from lab.observe.starvation import LOAD_FILE, Waits
-from lab.observe.steal_advice import PROVIDER
+from lab.observe.starvation import LOAD_FILE, PROVIDER, Waits
 from tests.helpers.load import format_load
 
 

@@ -11,8 +11,9 @@ from typing import Any
 
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
+from lab.nodes import find_provider
 from lab.observe.pods import parse_lab_pods
-from lab.observe.steal_advice import PROVIDER, advise_on_steal
+from lab.observe.starvation import PROVIDER
 from lab.stages.common.values.tables import format_range
 from lab.stages.cpu.window import WindowUsage, parse_window
 
@@ -168,7 +169,7 @@ def explain_missing(shares: Shares) -> str:
     window = max(failed, key=lambda window: window.number or 0)
     cause = f"repetition {window.pair} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
     if window.usage and window.usage.steal > window.usage.max_steal:
-        return f"{cause}; {advise_on_steal(shares.provider)}"
+        return f"{cause}; {find_provider(shares.provider).steal_remedy}"
     return cause
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from lab.observe.steal_advice import advise_on_steal
+from lab.nodes import find_provider
 from lab.stages.common.contract import Disturbance
 from lab.stages.common.values.tables import format_range
 from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group_steal, is_complete
@@ -37,7 +37,7 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
     is_legacy = shares.max_steal_difference is None
     return Disturbance(
         cause=describe_pod_steal(shares),
-        remedy=advise_on_steal(shares.provider),
+        remedy=find_provider(shares.provider).steal_remedy,
         alternatives=alternatives,
         keeps_verdicts=is_legacy,
         is_severe=compute_steal_difference(steal) > MAX_STEAL_DIFFERENCE,
