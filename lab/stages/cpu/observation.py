@@ -24,7 +24,6 @@ class Window:
 
     pair: int
     pod: str
-    position: int
     number: int | None
     usage: WindowUsage | None
     problems: tuple[str, ...]
@@ -60,11 +59,10 @@ def parse(raw: Raw) -> Shares:
     windows: list[Window] = []
     specs = {}
     for pair, name in turns:
-        position = plan["orders"][pair - 1].index(name) + 1
         tries = _find_tries(raw, pair, name)
         if not tries:
             never = ("the window was not run",)
-            windows.append(Window(pair=pair, pod=name, position=position, number=None, usage=None, problems=never))
+            windows.append(Window(pair=pair, pod=name, number=None, usage=None, problems=never))
             continue
         for number, label in tries.items():
             # Earlier revisions made all tries with one pod.
@@ -73,7 +71,7 @@ def parse(raw: Raw) -> Shares:
             specs[name] = pod.spec
             load = raw.get(f"controller-{label}.json")
             usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
-            windows.append(Window(pair=pair, pod=name, position=position, number=number, usage=usage, problems=reasons))
+            windows.append(Window(pair=pair, pod=name, number=number, usage=usage, problems=reasons))
     # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
     compare = plan.get("compare") or sorted({name for _, name in turns})
     return Shares(
