@@ -37,9 +37,8 @@ class RankedPod:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Model:
-    """A named ranking. It applies only to pods that differ in the field ``varies``."""
+    """A ranking. It applies only to pods that differ in the field ``varies``."""
 
-    name: str
     title: str
     rank: Callable[[Sequence[RankedPod]], Groups]
     varies: str
@@ -68,14 +67,11 @@ def rank_by_usage(pods: Sequence[RankedPod]) -> Groups:
     return _group_by(pods, lambda pod: -pod.usage_bytes)
 
 
-MODELS: dict[str, Model] = {
-    model.name: model
-    for model in (
-        Model(name="class_tiers", title="QoS class", rank=rank_by_class, varies="qos"),
-        Model(name="kubelet_source", title="usage over request", rank=rank_as_kubelet, varies="above_request_bytes"),
-        Model(name="priority_first", title="priority first", rank=rank_by_priority, varies="priority"),
-        Model(name="usage_only", title="usage alone", rank=rank_by_usage, varies="usage_bytes"),
-    )
+MODELS = {
+    "class_tiers": Model(title="QoS class", rank=rank_by_class, varies="qos"),
+    "kubelet_source": Model(title="usage over request", rank=rank_as_kubelet, varies="above_request_bytes"),
+    "priority_first": Model(title="priority first", rank=rank_by_priority, varies="priority"),
+    "usage_only": Model(title="usage alone", rank=rank_by_usage, varies="usage_bytes"),
 }
 
 
