@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
 from lab.experiment.schema import NAMESPACE, POD_TEMPLATE, Load, ManifestCase, TemplateCase
-from lab.manifest.workloads import get_mapping, list_containers
+from lab.manifest.workloads import get_limits, list_containers
 
 HELPERS: dict[str, JSON] = {
     "namespace": {"template": "namespace.yaml.j2"},
@@ -155,14 +155,9 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
 def _fill_sparse_files(case: Case) -> Case:
     """Write the data of ``file_mib`` in a pod with an ephemeral-storage limit, which a sparse file would evade."""
     spec = case.spec or {"containers": [{"resources": {"limits": case.limits}}]}
-    if not any(_has_storage_limit(container) for container in list_containers(spec)):
+    if not any("ephemeral-storage" in get_limits(container) for container in list_containers(spec)):
         return case
     loads = {}
     for name, load in (case.load or {}).items():
         loads[name] = replace(load, write_mib=load.write_mib or load.file_mib)
     return replace(case, write_mib=case.write_mib or case.file_mib, load=loads or None)
-
-
-def _has_storage_limit(container: JSON) -> bool:
-    resources = get_mapping(container, "resources")
-    return "ephemeral-storage" in get_mapping(resources, "limits")

@@ -197,6 +197,11 @@ def get_mapping(value: Object, key: str) -> Object:
     return child if isinstance(child, dict) else {}
 
 
+def get_limits(owner: Object) -> Object:
+    """Return the limits of a container, or the pod-level limits of a spec."""
+    return get_mapping(get_mapping(owner, "resources"), "limits")
+
+
 def get_name(obj: Object) -> str:
     """Return the name of an object, or the prefix of a generated one. A wrong indentation can put anything there."""
     metadata = get_mapping(obj, "metadata")

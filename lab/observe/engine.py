@@ -11,7 +11,7 @@ from fractions import Fraction
 
 from lab.core.model import ParseError, Raw
 from lab.kubernetes.node_facts import KERNEL_LACKS, split_sections
-from lab.manifest.workloads import Object, get_mapping, list_containers, list_mappings
+from lab.manifest.workloads import Object, get_limits, list_containers, list_mappings
 from lab.rules.quantities import parse_quantity
 
 UNSUPPORTED_CALLS = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
@@ -96,8 +96,7 @@ def _find_small_cpu_limit(spec: Object) -> str:
     """Return the lowest CPU limit of a pod and its containers, if it is small."""
     limits = {}
     for owner in (spec, *list_containers(spec, init_last=True)):
-        resources = get_mapping(owner, "resources")
-        limit = get_mapping(resources, "limits").get("cpu")
+        limit = get_limits(owner).get("cpu")
         with suppress(ParseError):
             limits[parse_quantity(limit or "0")] = str(limit)
     small = [cpus for cpus in limits if 0 < cpus < SMALL_CPU_LIMIT]

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Iterable
 
-from lab.manifest.workloads import Object, get_mapping, list_containers
+from lab.manifest.workloads import Object, get_limits, list_containers
 from lab.observe.engine import Engine
 from lab.workloads.pod_history.timeline import Event
 
@@ -22,7 +22,7 @@ def explain_jvm_kills(engine: Engine, spec: Object, events: Iterable[Event]) -> 
     killed = {event.container for event in events if event.process == "java"}
     sentences = []
     for container in list_containers(spec):
-        is_limited = _has_memory_limit(container) or _has_memory_limit(spec)
+        is_limited = "memory" in get_limits(container) or "memory" in get_limits(spec)
         if container["name"] in killed and is_limited and not _FIXED_HEAP.search(json.dumps(container)):
             sentences.append(
                 f"the OOM kill of the JVM in container {container['name']} can depend on the node's kernel. "
@@ -32,8 +32,3 @@ def explain_jvm_kills(engine: Engine, spec: Object, events: Iterable[Event]) -> 
                 "or kernel_parameters under [node] in an experiment"
             )
     return sentences
-
-
-def _has_memory_limit(owner: Object) -> bool:
-    resources = get_mapping(owner, "resources")
-    return "memory" in get_mapping(resources, "limits")

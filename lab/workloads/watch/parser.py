@@ -11,6 +11,7 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus
+from lab.manifest.workloads import get_limits
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
 from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
@@ -175,7 +176,7 @@ class _Window:
             message=self._reader.read_message(pod.status.message),
             in_hook=in_hook,
             shutdown=self._shutdowns.get(name),
-            is_cpu_shared="cpu" in _get_limits(pod.spec),
+            is_cpu_shared="cpu" in get_limits(pod.spec),
             usage=usage,
             problem=problem,
             eviction=next((item.message for item in self._select_warnings(pod) if item.reason == "Evicted"), ""),
@@ -256,7 +257,7 @@ class _Window:
         return [record for record in records if fields.items() <= record.items()]
 
     def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
-        limit = parse_memory_bytes(_get_limits(spec).get("memory", "0"))
+        limit = parse_memory_bytes(get_limits(spec).get("memory", "0"))
         usage = Usage(limit_mib=round(limit / MIB, 1) if limit else None)
         cgroups = self._select("cgroup", uid=pod.uid, container=spec.get("name", ""))
         records = [record for record in cgroups if "peak" in record]
@@ -458,8 +459,3 @@ def _read_run(instance: Record) -> Run | None:
         return None
     duration_s = round((finished_ns - started_ns) / 1e9, 3)
     return Run(started_ns / 1e9, finished_ns / 1e9, duration_s)
-
-
-def _get_limits(spec: Mapping[str, Any]) -> JSON:
-    limits: JSON = spec.get("resources", {}).get("limits", {})
-    return limits
