@@ -9,13 +9,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
-from lab.core.model import JSON, CommandError, NodeError, ParseError, WaitTimeout
+from lab.core.model import CommandError, NodeError, ParseError, WaitTimeout
 from lab.kubernetes.client.kubectl import parse_object
-from lab.kubernetes.client.status import read_status
 from lab.kubernetes.kubelet import pressure
 from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes.contract import Node
 from lab.nodes.host import Deadline
+from lab.observe.pods import ListedPod
 from lab.stages.common.collecting.context import StageContext, poll
 from lab.stages.eviction.threshold import select_threshold
 
@@ -95,13 +95,9 @@ def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
     return headroom
 
 
-def check_not_evicted(pods: Mapping[str, JSON], node: Node, headroom: Headroom | None) -> None:
+def check_not_evicted(pods: Mapping[str, ListedPod], node: Node, headroom: Headroom | None) -> None:
     """Raise NodeError if the kubelet has evicted one of these pods. Call this only before the hog starts."""
-    evicted = {}
-    for name, pod in pods.items():
-        status = read_status(pod)
-        if status.reason == "Evicted":
-            evicted[name] = status
+    evicted = {name: pod.status for name, pod in pods.items() if pod.status.reason == "Evicted"}
     if not evicted:
         return
     event = f"the kubelet evicted {', '.join(evicted)} before the hog started"

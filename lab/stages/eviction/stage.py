@@ -17,11 +17,10 @@ from lab.core.model import JSON, NodeError, NodeFault, Raw, UsageError
 from lab.experiment.model import Experiment
 from lab.experiment.schema import NAMESPACE, to_tuple
 from lab.experiment.substitution import decisions
-from lab.kubernetes.client.kubectl import parse_object
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
-from lab.observe.pods import find_critical_pods
+from lab.observe.pods import find_critical_pods, parse_lab_pods
 from lab.rules import ranking
 from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
@@ -248,11 +247,7 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
     text = ctx.kubectl.get_text("pods", "-A")
     ctx.save(f"{number}-pods-before.json", text)
     ctx.save(f"{number}-node-before.json", ctx.get_node_json())
-    pods = {}
-    for pod in parse_object(text)["items"]:
-        if pod["metadata"]["namespace"] == NAMESPACE:
-            pods[pod["metadata"]["name"]] = pod
-    headroom.check_not_evicted(pods, ctx.cluster.node, room)
+    headroom.check_not_evicted(parse_lab_pods(text), ctx.cluster.node, room)
     return text
 
 

@@ -36,7 +36,7 @@ def build_summary(available_mib, time="T1"):
 
 def build_failed_pod(message=LOW_ON_MEMORY, reason="Evicted"):
     status = {"phase": "Failed", "reason": reason, "message": message}
-    return {"metadata": {"namespace": "lab", "name": "evict-be"}, "status": status}
+    return {"metadata": {"namespace": "lab", "name": "evict-be", "uid": "uid"}, "spec": {}, "status": status}
 
 
 def build_working_sets(summary, **end):
