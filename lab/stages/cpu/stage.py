@@ -32,7 +32,7 @@ from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.collecting.startup import explain_stuck
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.common.other_work import quiet
-from lab.stages.common.other_work.contention import compute_load, is_too_busy, order_pods
+from lab.stages.common.other_work.contention import compute_allowance, compute_load, is_too_busy, order_pods
 from lab.stages.common.pod_use import PodUse
 from lab.stages.cpu import loads
 from lab.stages.cpu.loads import Demand, select_neighbour, select_pods
@@ -241,12 +241,23 @@ def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
 
 
 def _wait_until_quiet(ctx: StageContext, done: float) -> None:
-    quiet.wait_until_quiet(
-        ctx.load,
-        ctx.wait_budget,
-        MAX_OTHER_CORES,
-        show_status=lambda text: ctx.status(text, done),
-    )
+    """Return when this machine is quiet, or the budget is used up. A remote node never waits."""
+    budget = ctx.wait_budget
+    is_announced = False
+    while budget.remaining_s and (cores := quiet.find_excess(ctx.load.snapshots, MAX_OTHER_CORES)):
+        since_s = time.monotonic()
+        if is_announced:
+            time.sleep(quiet.POLL_S)
+        else:
+            busiest = load.describe_busiest(load.find_busiest(quiet.POLL_S))
+            allowed = compute_allowance(MAX_OTHER_CORES, ctx.load.snapshots[-1]["free_cores"])
+            ctx.status(
+                f"waiting up to {quiet.format_budget(budget.remaining_s)} for a quiet machine: other work uses "
+                f"{cores:.1f} cores, where {allowed:g} are allowed, and {busiest}",
+                done,
+            )
+            is_announced = True
+        budget.charge(since_s)
 
 
 def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:

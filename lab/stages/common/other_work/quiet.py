@@ -1,16 +1,14 @@
-"""Wait until other work leaves this machine's CPUs to a measurement."""
+"""Tell whether other work leaves this machine's CPUs to a measurement, and how long a run may wait for that."""
 
 from __future__ import annotations
 
 import multiprocessing
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from lab.core.model import JSON
-from lab.nodes.local import load
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.other_work.contention import compute_allowance, compute_load
-from lab.stages.common.other_work.load_log import LoadLog
 
 BUDGET_S = 600.0
 """The time that a run may lose to other work: in waiting, and in the windows that it has to measure again."""
@@ -55,30 +53,6 @@ def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | No
         # Between windows, the node's own CPUs are idle and attract work, which moves on once they are busy.
         cores -= subtract_cpu_times(first["spare_stat"], last["spare_stat"]).idle_s / recent.seconds
     return cores if cores > compute_allowance(max_other_cores, recent.free_cores) else None
-
-
-def wait_until_quiet(
-    log: LoadLog,
-    budget: WaitBudget,
-    max_other_cores: float,
-    *,
-    show_status: Callable[[str], None],
-) -> None:
-    """Return when this machine is quiet, or the budget is used up. A remote node never waits."""
-    is_announced = False
-    while budget.remaining_s and (cores := find_excess(log.snapshots, max_other_cores)):
-        since_s = time.monotonic()
-        if is_announced:
-            time.sleep(POLL_S)
-        else:
-            busiest = load.describe_busiest(load.find_busiest(POLL_S))
-            allowed = compute_allowance(max_other_cores, log.snapshots[-1]["free_cores"])
-            show_status(
-                f"waiting up to {format_budget(budget.remaining_s)} for a quiet machine: other work uses "
-                f"{cores:.1f} cores, where {allowed:g} are allowed, and {busiest}"
-            )
-            is_announced = True
-        budget.charge(since_s)
 
 
 def format_budget(seconds: float) -> str:
