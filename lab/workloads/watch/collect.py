@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
-from lab.core.model import JSON, CommandError, Interrupted, UsageError
+from lab.core.model import JSON, Interrupted, UsageError
 from lab.experiment.model import Experiment
 from lab.kubernetes.client.status import Status, read_status
 from lab.kubernetes.contract import PROJECT_FOLDER
@@ -16,11 +16,11 @@ from lab.observe.kubelet_log import LIFECYCLE_MARKS, STOP_MARKS, select_lines
 from lab.preparation.masks.masked_output import mask_output
 from lab.preparation.real_images import validate_pods
 from lab.stages import by_name
-from lab.stages.common.collecting.context import POD_START_S, StageContext, describe_failures, poll
+from lab.stages.common.collecting.context import POD_START_S, StageContext, poll
 from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.collecting.startup import StartWatch
 from lab.stages.common.contract import Setup
-from lab.stages.common.other_work.contention import count_neighbour_processes, order_pods
+from lab.stages.common.other_work.contention import NEIGHBOURS, order_pods
 from lab.workloads.pod_history.timeline import OOM_KILL_MARK
 from lab.workloads.watch.helm_hooks import POST_INSTALL, PRE_INSTALL
 from lab.workloads.watch.history import History
@@ -121,10 +121,8 @@ def _plan_windows(ctx: StageContext, names: Sequence[str], *, is_sequential: boo
 def _start_neighbour(ctx: StageContext, name: str) -> None:
     load = {}
     if name == "neighbour":
-        load["busy"] = count_neighbour_processes(ctx.cluster.node)
-    _, failures = ctx.start_pods([name], **load)
-    if failures:
-        raise CommandError(describe_failures(failures))
+        load["busy"] = max(NEIGHBOURS, int(ctx.cluster.node.facts["vcpus"]))
+    ctx.add_pod(name, **load)
 
 
 def run_window(

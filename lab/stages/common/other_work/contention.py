@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.nodes.contract import Node
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.values.tables import format_range
 
@@ -140,11 +139,6 @@ def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
 
 def _sum_plane_cores(load: MachineLoad) -> float:
     return sum(cores for cores in load.control_plane_cores.values() if cores is not None)
-
-
-def count_neighbour_processes(node: Node) -> int:
-    """Return the number of busy processes that the neighbour runs on a node."""
-    return max(NEIGHBOURS, int(node.facts["vcpus"]))
 
 
 def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
