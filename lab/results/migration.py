@@ -18,8 +18,9 @@ from pathlib import Path
 from lab.claims import history
 from lab.core.files import write_atomically
 from lab.core.model import ResultsError
+from lab.nodes.host import compute_sha256
 from lab.results import reference
-from lab.results.store import SUMS, Attempt, format_json, hash_file
+from lab.results.store import SUMS, Attempt, format_json
 
 CLAIMS_FILE = "claims.json"
 _LATE = (
@@ -104,7 +105,7 @@ def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
 
 
 def _hash_attempt(attempt: Attempt) -> str:
-    return hash_file(attempt.path / SUMS)
+    return compute_sha256(attempt.path / SUMS)
 
 
 def _read_sidecar(path: Path) -> dict[str, PriorClaims]:

@@ -16,7 +16,6 @@ Only raw output is stored; values and verdicts are computed on every read. An at
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
 import posixpath
@@ -34,6 +33,7 @@ from typing import Any, Self
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
 from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
+from lab.nodes.host import compute_sha256
 from lab.results import reference
 
 FORMAT = 3
@@ -325,7 +325,7 @@ class AttemptWriter:
         record = {**self._record, "attempt": number, "finished": now()}
         (self._partial / "stamp.json").write_text(format_json(record), encoding="utf-8")
         names = sorted(["stamp.json", *self._raw_files])
-        sums = [f"{hash_file(self._partial / name)}  {name}\n" for name in names]
+        sums = [f"{compute_sha256(self._partial / name)}  {name}\n" for name in names]
         (self._partial / SUMS).write_text("".join(sums))
         return self._partial.rename(self._folder / f"{number:04d}-{self._token}")
 
@@ -343,11 +343,6 @@ def format_json(value: Any) -> str:
 def read_text(file: Path) -> str:
     """Read a stored file, decoding invalid UTF-8 as lone surrogates."""
     return file.read_bytes().decode("utf-8", errors="surrogateescape")
-
-
-def hash_file(file: Path) -> str:
-    """Return the SHA-256 of a file in hexadecimal."""
-    return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
 def _is_remnant(folder: Path) -> bool:
@@ -371,7 +366,7 @@ def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     present.discard(SUMS)
     changed = []
     for name, digest in listed.items():
-        if name not in present or hash_file(folder / name) != digest:
+        if name not in present or compute_sha256(folder / name) != digest:
             changed.append(name)
     if changed:
         names = ", ".join(sorted(changed))

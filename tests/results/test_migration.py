@@ -10,7 +10,8 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_RESULTS
-from lab.results.store import Store, hash_file
+from lab.nodes.host import compute_sha256
+from lab.results.store import Store
 from tests.conftest import ROOT
 
 RELEASED = ROOT / "tests/released"
@@ -124,9 +125,9 @@ def test_an_import_carries_the_sidecar(legacy, summarize):
 def rewrite(attempt, name, text):
     file = attempt.path / name
     sums = attempt.path / "SHA256SUMS"
-    old = hash_file(file)
+    old = compute_sha256(file)
     file.write_text(text)
-    sums.write_text(sums.read_text().replace(old, hash_file(file)))
+    sums.write_text(sums.read_text().replace(old, compute_sha256(file)))
 
 
 def test_an_entry_does_not_apply_to_another_attempt_with_the_same_number(legacy, summarize):
