@@ -331,7 +331,7 @@ def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, comp
     else:
         components = [component]
         label = f"gate {name}@{component}"
-    values = [cell.gate(name, part, default) for part in components]
+    values = [cell.select_gates(part).get(name, default) for part in components]
     if len(set(values)) > 1:
         raise Missing(f"gate {name} differs between components; the claim must name a component")
     reads[label] = values[0]

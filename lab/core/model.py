@@ -232,10 +232,6 @@ class Cell:
         """The value of ``--gate-leg`` that selects this cell, if it has changes."""
         return f"{self.version}:{','.join(self.changes)}"
 
-    def gate(self, name: str, component: str, default: bool) -> bool:
-        """Return the value of a feature gate configured for ``component``, or ``default``."""
-        return self.select_gates(component).get(name, default)
-
     def select_gates(self, component: str) -> dict[str, bool]:
         """Return the feature gates configured for a component."""
         return {gate.name: gate.enabled for gate in self.gates if gate.component in (None, component)}

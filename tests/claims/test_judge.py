@@ -21,7 +21,7 @@ def make_component_files(cell: Cell) -> dict[str, str]:
     """Return the raw files in which the components of a cell report their versions and feature gates."""
 
     def gates(component: str) -> str:
-        base = cell.gate("PodLevelResources", component, cell.minor >= 34)
+        base = cell.select_gates(component).get("PodLevelResources", cell.minor >= 34)
         enabled = {"PodLevelResources": base}
         if cell.minor >= 37:
             enabled["PodLevelResourcesFixKubeletQOSClass"] = base

@@ -47,7 +47,7 @@ def test_an_invalid_gate_is_rejected(text):
 )
 def test_a_gate_applies_to_its_component(gates, component, expected):
     cell = Cell(distro="upstream", version="v1.37.2", gates=tuple(Gate.parse(text) for text in gates))
-    assert cell.gate("A", component, True) is (True if expected is None else expected)
+    assert cell.select_gates(component).get("A", True) is (True if expected is None else expected)
 
 
 def test_with_change_replaces_the_version_or_a_gate():
@@ -115,5 +115,5 @@ def test_the_gates_of_a_cell_do_not_depend_on_their_order_or_repetition():
 
     assert make_cell("B=true", "A=false", "A=true") == make_cell("A=true", "B=true")
     for cell in (make_cell("A=true@kubelet", "A=false"), make_cell("A=false", "A=true@kubelet")):
-        assert (cell.gate("A", "apiserver", True), cell.gate("A", "kubelet", False)) == (False, True)
+        assert (cell.select_gates("apiserver"), cell.select_gates("kubelet")) == ({"A": False}, {"A": True})
         assert Cell.from_json(cell.as_json()) == cell

@@ -69,11 +69,6 @@ class ContainerRecord:
         return self.status is not None and self.status.last_termination.meaning.has_timed_out
 
     @property
-    def was_starved(self) -> bool:
-        """Whether a starved node may have made it fail a probe, or kept it from becoming ready."""
-        return self.starvation is not None
-
-    @property
     def end_starvation(self) -> Starvation | None:
         """The evidence that the node may have decided how it ended. An OOM kill stands, and so does its own exit."""
         was_ended = self.has_timed_out or was_killed_by_probe(self.events)

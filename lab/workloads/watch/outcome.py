@@ -345,7 +345,7 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
         is_own = oom_kill.limit is Limit.POD and is_derived and container.usage.is_full
         kills.append(Indication(Cause.OOM_KILL, name, limit=Limit.CONTAINER if is_own else oom_kill.limit))
     probe_kill = container.find(Kind.PROBE_KILL)
-    if probe_kill and not container.was_starved:
+    if probe_kill and not container.starvation:
         kills.append(Indication(Cause.PROBE_KILL, name, probe=probe_kill.probe))
     if container.has_failed_hook:
         kills.append(Indication(Cause.HOOK_KILL, name))
@@ -353,7 +353,7 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
         yield from kills
     elif container.reason == START_ERROR:
         yield Indication(Cause.START_ERROR, name)
-    elif container.exit_code and not (probe_kill and container.was_starved):
+    elif container.exit_code and not (probe_kill and container.starvation):
         yield Indication(Cause.ERROR_EXIT, name)
     elif container.kind == INIT and container.has_succeeded and list_error_codes(container):
         yield Indication(Cause.INIT_RETRY, name)

@@ -107,7 +107,7 @@ def list_remarks(pod: WatchedPod) -> list[str]:
         elif closed := pod.list_closed_ports(name):
             listening = ", ".join(map(str, pod.ports))
             remarks += [f"{name} is probed on port {port}, but the pod listened only on {listening}" for port in closed]
-        elif _was_killed_while_starting(pod, container) and not container.was_starved:
+        elif _was_killed_while_starting(pod, container) and not container.starvation:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
         if any(map(_DNS_ERROR.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
