@@ -26,7 +26,7 @@ from lab.kubernetes.kubelet.readback import query_kubelet
 from lab.nodes import find_provider, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host
-from lab.rules.quantities import parse_memory_bytes
+from lab.rules.quantities import parse_memory_bytes, parse_quantity
 
 SUMMARY = "stats/summary?only_cpu_and_memory=true"
 TAINT = "node.kubernetes.io/memory-pressure"
@@ -167,14 +167,14 @@ def parse_threshold_mib(configz: str, settings: Sequence[str], capacity_bytes: i
     """Return the highest threshold among these ``settings`` of the kubelet."""
     config = parse_object(configz)["kubeletconfig"]
     thresholds = [config.get(name, {}).get("memory.available", "0%") for name in settings]
-    return max(_parse_threshold_bytes(threshold, capacity_bytes) for threshold in thresholds) // MIB
+    return max(parse_threshold_bytes(threshold, capacity_bytes) for threshold in thresholds) // MIB
 
 
-def _parse_threshold_bytes(threshold: str, capacity_bytes: int) -> int:
-    # The kubelet treats 100% as disabled, like 0%.
+def parse_threshold_bytes(threshold: str, capacity_bytes: int) -> int:
+    """Parse a quantity or a percentage, or raise ParseError. The kubelet treats 100% as disabled, like 0%."""
     if threshold == "100%":
         return 0
     if threshold.endswith("%"):
-        percent = float(threshold.removesuffix("%"))
-        return int(capacity_bytes * percent / 100)
+        percent = parse_quantity(threshold.removesuffix("%"))
+        return capacity_bytes * percent // 100
     return parse_memory_bytes(threshold)

@@ -9,8 +9,9 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import ParseError, UsageError
+from lab.kubernetes.kubelet.pressure import parse_threshold_bytes
 from lab.manifest.workloads import get_mapping
-from lab.rules.quantities import parse_memory_bytes, parse_quantity
+from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
 SHORTAGE_MIB = 200
@@ -85,14 +86,8 @@ def compute_reserved_mib(config: Mapping[str, Any]) -> int:
 
 def _read_mib(config: Mapping[str, Any], setting: str, capacity_mib: int) -> int:
     text = str(get_mapping(config, setting).get(SIGNAL, 0))
-    # The kubelet treats 100% as disabled, like 0%.
-    if text == "100%":
-        return 0
     try:
-        if text.endswith("%"):
-            percent = parse_quantity(text.removesuffix("%"))
-            return capacity_mib * percent // 100
-        return parse_memory_bytes(text) // MIB
+        return parse_threshold_bytes(text, capacity_mib * MIB) // MIB
     except ParseError as error:
         raise UsageError(f"kubelet.{setting}: {SIGNAL} is {text!r}; use a quantity or a percentage") from error
 
