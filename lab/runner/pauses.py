@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
@@ -30,20 +30,13 @@ class Pause:
 class PauseDetector:
     """Finds pauses between consecutive samples of the clocks and of the node's processes."""
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        read_monotonic_s: Callable[[], float] = time.monotonic,
-        read_wall_s: Callable[[], float] = time.time,
-    ) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.pauses: list[Pause] = []
         self._cluster = cluster
-        self._read_monotonic_s = read_monotonic_s
-        self._read_wall_s = read_wall_s
         self._node_start_s = cluster.read_clock_s()
-        self._start_s = read_monotonic_s()
+        self._start_s = time.monotonic()
         self._monotonic_s = self._start_s
-        self._wall_s = read_wall_s()
+        self._wall_s = time.time()
         self._start_wall_s = self._wall_s
         self._stopped_s = 0.0
 
@@ -54,8 +47,8 @@ class PauseDetector:
 
     def sample(self) -> None:
         """Account for the time since the previous sample."""
-        monotonic_s = self._read_monotonic_s()
-        wall_s = self._read_wall_s()
+        monotonic_s = time.monotonic()
+        wall_s = time.time()
         elapsed_s = monotonic_s - self._monotonic_s
         self._add("the lab was stopped", elapsed_s)
         # On Linux and macOS, the monotonic clock stands still during a suspend.
@@ -75,15 +68,15 @@ class PauseDetector:
 
     def _measure_elapsed_s(self) -> float:
         """The wall clock corrects a fast monotonic one, unless it was set back by more than any drift explains."""
-        monotonic_s = self._read_monotonic_s() - self._start_s
-        wall_s = self._read_wall_s() - self._start_wall_s
+        monotonic_s = time.monotonic() - self._start_s
+        wall_s = time.time() - self._start_wall_s
         if wall_s < (1 - MOST_DRIFT) * monotonic_s:
             return monotonic_s
         return min(monotonic_s, wall_s)
 
     def _add(self, cause: str, seconds: float) -> None:
         if seconds >= THRESHOLD_S:
-            noticed = datetime.fromtimestamp(self._read_wall_s(), UTC).isoformat(timespec="seconds")
+            noticed = datetime.fromtimestamp(time.time(), UTC).isoformat(timespec="seconds")
             self.pauses.append(Pause(cause=cause, seconds=round(seconds, 1), noticed=noticed))
 
 

@@ -3,7 +3,6 @@
 import itertools
 import json
 import threading
-from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -16,7 +15,6 @@ from lab.nodes.ssh import SshHost
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
 from lab.runner.confinement import Confinement
-from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
 from lab.stages.common.other_work import load_log
 from lab.stages.common.other_work.load_log import LoadLog
@@ -33,8 +31,7 @@ def build_context():
 @pytest.mark.parametrize("check", ["load", "pauses"])
 def test_an_error_of_a_check_is_reported_as_that_and_not_as_a_pause(monkeypatch, check):
     seconds = itertools.count()
-    read_clocks = {"read_monotonic_s": lambda: next(seconds), "read_wall_s": lambda: 0}
-    monkeypatch.setattr(monitor, "PauseDetector", partial(PauseDetector, **read_clocks))
+    monkeypatch.setattr("lab.runner.pauses.time", SimpleNamespace(monotonic=lambda: next(seconds), time=lambda: 0))
     monkeypatch.setattr(monitor, "TICK_S", 0.001)
     failures = itertools.count(1)
     has_gone_on = threading.Event()

@@ -39,13 +39,17 @@ class World:
 
 def find_pauses(world, *events):
     """Sample between the events, but not after the last, which is left to the end of the stage."""
-    detector = PauseDetector(world, lambda: world.monotonic_s, lambda: world.wall_s)
-    with patch.object(processes, "is_any_stopped", lambda folder: folder == "node" and world.is_stopped):
+    clocks = SimpleNamespace(monotonic=lambda: world.monotonic_s, time=lambda: world.wall_s)
+    with (
+        patch("lab.runner.pauses.time", clocks),
+        patch.object(processes, "is_any_stopped", lambda folder: folder == "node" and world.is_stopped),
+    ):
+        detector = PauseDetector(world)
         for event in events:
             detector.sample()
             event(world)
         detector.finish()
-    detector.compare_node_clock()
+        detector.compare_node_clock()
     return [(pause.cause, pause.seconds) for pause in detector.pauses]
 
 

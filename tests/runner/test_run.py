@@ -11,8 +11,8 @@ from collections import Counter
 from contextlib import contextmanager
 from dataclasses import replace
 from decimal import Decimal
-from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -44,7 +44,6 @@ from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.runner.lab import Lab
-from lab.runner.pauses import PauseDetector
 from lab.runner.plan import Plan
 from lab.runner.run import run_batches
 from lab.runner.schedule import assess_plan, drop_measured, list_reusable
@@ -442,8 +441,8 @@ def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
 def suspend(monkeypatch):
     """Return a function that advances only the wall clock that the pause detector reads."""
     offsets = []
-    detector = partial(PauseDetector, read_wall_s=lambda: time.time() + sum(offsets))
-    monkeypatch.setattr("lab.runner.monitor.PauseDetector", detector)
+    clocks = SimpleNamespace(monotonic=time.monotonic, time=lambda: time.time() + sum(offsets))
+    monkeypatch.setattr("lab.runner.pauses.time", clocks)
     return lambda: offsets.append(600)
 
 
