@@ -12,6 +12,8 @@ from lab.core.model import JSON
 from lab.manifest.workloads import Object, list_containers
 from lab.rules import messages
 
+EVENT_BURST = 25
+"""After so many Events about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
 _CONTAINER_PATH = re.compile(r"spec\.\w*[cC]ontainers\{(.*)\}")
 _DEFINITE_ANSWERS = (messages.CLIENT_ERROR, messages.WRONG_PROTOCOL, messages.MISSING_EXECUTABLE)
 _EXEC_WRAPPER = re.compile(r"rpc error: .*?OCI runtime exec failed: (exec failed: )?")

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from lab.core.model import Raw
 from lab.core.partial_text import PartialList, UnknownPart
-from lab.observe.events import parse_api_events
+from lab.observe.events import EVENT_BURST, parse_api_events
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits, to_unknown_part
 from lab.workloads.pod_history.timeline import PROBE_KILL_S, Event, Kind, parse_time, rank_event
@@ -34,8 +34,6 @@ NAMES = {
     Kind.DELETED: "deletion requested",
 }
 """The words of claims. Unlike the wording of tables, they never change. The stage does not collect the other kinds."""
-EVENT_BURST = 25
-"""How many Events about one pod the kubelet sends before it drops most of them (``defaultSpamBurst``)."""
 
 _READINESS = (Kind.READY, Kind.UNREADY)
 _FROM_STATUS = (

@@ -13,7 +13,7 @@ from lab.core.partial_text import TextReader
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus
 from lab.manifest.workloads import get_limits
 from lab.observe.engine import Engine
-from lab.observe.events import ApiEvent, parse_api_events
+from lab.observe.events import EVENT_BURST, ApiEvent, parse_api_events
 from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.raw_lines import RawLine
@@ -46,7 +46,7 @@ from lab.workloads.watch import shutdown
 from lab.workloads.watch.collect import NOT_REACHED
 from lab.workloads.watch.history import History
 from lab.workloads.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
-from lab.workloads.watch.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
+from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
 
 LEAST_RUN_S = 2.0
 """A container that ran for less has no average CPU usage."""

@@ -13,8 +13,6 @@ from lab.workloads.pod_history.timeline import Event, Kind
 
 LAG_S = 2
 """The times of events are rounded down to seconds, and the kubelet needs a moment to send one."""
-EVENT_BURST = 25
-"""After so many warnings about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,7 @@ import pytest
 
 from lab.core import signals
 from lab.core.model import Interrupted
-from lab.observe.events import Probe
+from lab.observe.events import EVENT_BURST, Probe
 from lab.observe.starvation import LOAD_FILE
 from lab.tools.tryout import extension, memory, rounds, storage
 from lab.tools.tryout.output import advice
@@ -21,7 +21,7 @@ from lab.workloads.watch.expectations import Expectations, Peers, read_expectati
 from lab.workloads.watch.history import History
 from lab.workloads.watch.outcome import BARE_POD, Outcome, decide
 from lab.workloads.watch.parser import build_preview
-from lab.workloads.watch.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
+from lab.workloads.watch.probes import Life, OpenProbe, ProbeState, find_open_probes
 from lab.workloads.watch.wording import describe_outcome
 from tests.helpers.load import starve
 from tests.helpers.manifests import load_workloads
