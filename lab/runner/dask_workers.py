@@ -16,7 +16,6 @@ from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, com
 from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
 from lab.results.store import Store
-from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
@@ -60,7 +59,7 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
         stored = store_offers(offers, lab.store, plan.run_id)
     lab.log(f"{cell.label}: results received")
     for reading in read_all(stored, lab.claims):
-        announce_result(reading, lab)
+        lab.announce_result(reading)
     if left_behind:
         lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
         return CleanupError.exit_code

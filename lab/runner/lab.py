@@ -13,6 +13,7 @@ from lab.experiment.model import Experiment
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
+from lab.report.ending.result_line import describe_result
 from lab.results.cached import CachedStore
 from lab.results.grid import ResultGrid, build_grid
 from lab.results.identity import node_setup
@@ -51,6 +52,12 @@ class Lab:
         if isinstance(self.store, CachedStore):
             return self.store.read(attempt, self.claims)
         return read(attempt, self.claims)
+
+    def announce_result(self, reading: Reading) -> None:
+        """Log a line for an attempt that this run has just stored, wherever it was measured."""
+        if self.announces_results:
+            line = describe_result(reading, self.claims.claims, self.experiment.labels)
+            self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
         """Return the grid of the stored attempts, or of those of some stages."""

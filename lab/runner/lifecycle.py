@@ -18,7 +18,6 @@ from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
 from lab.runner import busy_machine, keeping
-from lab.runner.announcing import announce_result
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
 from lab.runner.confinement import TIMER_SLACK_FILES
@@ -49,7 +48,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
                 _check_node(node, run)
                 for stage in stages:
                     reading = store_attempt(stage, run)
-                    announce_result(reading, lab)
+                    lab.announce_result(reading)
                     # After Ctrl-C in a later stage, there would be no time to collect the logs.
                     _save_bug_report(node, run)
         finally:
