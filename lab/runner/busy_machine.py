@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import time
 
 from lab.nodes.contract import Node
 from lab.nodes.local import load
-from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.starvation import Starvation
+from lab.runner.cores import Cpus, measure_use
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages.common.other_work.contention import compute_allowance
@@ -27,7 +28,8 @@ def warn(plan: Plan, lab: Lab) -> None:
     stage = min(stages, key=lambda stage: stage.max_other_cores)
     vcpus = lab.experiment.node.cpus * max(1, len(plan.cpu_sets))
     allowed = compute_allowance(stage.max_other_cores, load.count_free_cores(vcpus))
-    cores = _measure_cores()
+    cpus = Cpus(os.sched_getaffinity(0))
+    cores = measure_use([cpus], SAMPLE_S)[cpus]
     if cores <= allowed:
         return
     busiest = load.describe_busiest(load.find_busiest(SAMPLE_S))
@@ -49,11 +51,3 @@ def find_starvation(node: Node) -> Starvation | None:
     time.sleep(AFTER_TIMEOUT_S)
     log.sample()
     return log.find_recent_starvation()
-
-
-def _measure_cores() -> float:
-    started_s = time.monotonic()
-    before = load.read_cpu_times()
-    time.sleep(SAMPLE_S)
-    times = subtract_cpu_times(before, load.read_cpu_times())
-    return times.working_s / (time.monotonic() - started_s)

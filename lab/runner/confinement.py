@@ -15,14 +15,12 @@ from __future__ import annotations
 import logging
 import os
 import socket
-import time
 from contextlib import suppress
 from pathlib import Path
 
-from lab.nodes.local import load, processes
-from lab.observe.cpu_times import subtract_cpu_times
+from lab.nodes.local import processes
 from lab.observe.starvation import MOST_CONFINED_CPUS
-from lab.runner.cores import Cpus, list_cores
+from lab.runner.cores import Cpus, list_cores, measure_use
 from lab.stages.common.other_work.load_log import LoadLog
 
 logger = logging.getLogger(__name__)
@@ -58,7 +56,10 @@ class Confinement:
         """Take the least busy core that no other node has, if it is free."""
         if self._reservation or not self._is_possible:
             return
-        for cpu in _list_free_cpus():
+        use = measure_use(list_cores(), SAMPLE_S)
+        free = [core for core in use if use[core] <= MOST_OTHER_WORK]
+        for core in sorted(free, key=lambda core: use[core]):
+            cpu = min(core)
             with suppress(OSError), socket.socket(socket.AF_UNIX) as reservation:
                 reservation.bind(RESERVATION.format(cpu))
                 self._reservation = reservation.dup()
@@ -98,16 +99,3 @@ class Confinement:
             self._reservation.close()
             self._reservation = None
         self.cpus = Cpus()
-
-
-def _list_free_cpus() -> list[int]:
-    """Watch this machine briefly, and return one CPU of each free core, the least busy first."""
-    started_s = time.monotonic()
-    before = {core: load.read_cpu_times(core) for core in list_cores()}
-    time.sleep(SAMPLE_S)
-    working_s = {}
-    for core, times in before.items():
-        working_s[min(core)] = subtract_cpu_times(times, load.read_cpu_times(core)).working_s
-    most_s = MOST_OTHER_WORK * (time.monotonic() - started_s)
-    free = [cpu for cpu in working_s if working_s[cpu] <= most_s]
-    return sorted(free, key=lambda cpu: working_s[cpu])

@@ -1,11 +1,15 @@
-"""Divide the cores of this machine between local nodes."""
+"""The cores of this machine: measure their use, and divide them between local nodes."""
 
 from __future__ import annotations
 
 import math
 import os
+import time
 from collections.abc import Sequence
 from pathlib import Path
+
+from lab.nodes.local import load
+from lab.observe.cpu_times import subtract_cpu_times
 
 Cpus = frozenset[int]
 SPARE_FRACTION = 0.25
@@ -20,6 +24,15 @@ def list_cores() -> list[Cpus]:
         siblings = file.read_text() if file.exists() else str(cpu)
         cores.setdefault(siblings, set()).add(cpu)
     return [frozenset(cpus) for cpus in cores.values()]
+
+
+def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
+    """Watch this machine, and return how many CPUs of each set were busy on average."""
+    started_s = time.monotonic()
+    before = {cpus: load.read_cpu_times(cpus) for cpus in sets}
+    time.sleep(seconds)
+    elapsed_s = time.monotonic() - started_s
+    return {cpus: subtract_cpu_times(before[cpus], load.read_cpu_times(cpus)).working_s / elapsed_s for cpus in sets}
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:

@@ -24,7 +24,7 @@ STARVED = Starvation(cause=Bottleneck.MACHINE, seconds=60, waited_s=45, ran_s=15
     [("cpu", 0.9, 0, True), ("cpu", 0.05, 0, False), ("cpu", 0.9, 2, False), ("class", 1.9, 0, False)],
 )
 def test_a_run_warns_if_the_machine_is_too_busy_for_a_stage(lab, monkeypatch, stage, cores, free_cores, is_warned):
-    monkeypatch.setattr(busy_machine, "_measure_cores", lambda: cores)
+    monkeypatch.setattr(busy_machine, "measure_use", lambda sets, seconds: dict.fromkeys(sets, cores))
     monkeypatch.setattr(load, "count_free_cores", lambda vcpus: free_cores)
     monkeypatch.setattr(load, "find_busiest", lambda seconds: load.BusyProcess("firefox", 42, 0.8))
     lines = []
