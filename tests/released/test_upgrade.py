@@ -33,6 +33,7 @@ EARLIER = {
     "0.16.2": "fa0fde86",
     "0.17.0": "c120bc10",
     "0.17.1": "fabce3d1",
+    "0.17.2": "74707f3d",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER
