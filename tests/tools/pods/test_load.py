@@ -59,9 +59,8 @@ def test_a_patch_without_containers_is_incomplete():
 def test_an_experiment_keeps_the_scalar_types_that_its_stamp_hashes(tmp_path, prefix):
     (tmp_path / "web.yaml").write_text(prefix + POD)
 
-    assert read_folder(tmp_path).pods == {
-        "web": {"containers": [{"name": "y", "resources": {"requests": {"cpu": 0.5}}}]}
-    }
+    (pod,) = read_folder(tmp_path).pods.values()
+    assert pod.spec == {"containers": [{"name": "y", "resources": {"requests": {"cpu": 0.5}}}]}
 
 
 @pytest.mark.parametrize(
