@@ -190,6 +190,7 @@ def test_a_load_on_one_container_does_not_hide_the_program_of_another(warn, valu
     assert "replaces the program of web/app" in warn(value, container={"command": ["false"]}, cases=cases)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "pod",
     [

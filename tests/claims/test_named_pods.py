@@ -45,6 +45,7 @@ def list_warned(judgement):
     return {name for name in EXPERIMENT.pods if f"pod {name} " in judgement.warning}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
@@ -68,6 +69,7 @@ def test_a_pod_that_did_not_run_has_not_survived(text, reason):
     assert reason in does_not.warning
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("text", "warned"),
     [
@@ -102,6 +104,7 @@ def terminate(exit_code):
     return {"terminated": {"exitCode": exit_code, "reason": "Error"}}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("kind", "policy", "state", "last_state", "took_part"),
     [
@@ -128,6 +131,7 @@ def test_a_pending_pod_takes_part_while_a_container_runs_or_awaits_a_restart(
     assert judgement.verdict is (Verdict.HELD if took_part else Verdict.UNKNOWN)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "text",
     [
@@ -168,6 +172,7 @@ def test_the_plan_gives_the_spelling_of_the_list(text, advice):
     assert advice in error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("text", "spelling"),
     [

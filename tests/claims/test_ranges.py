@@ -42,6 +42,7 @@ def judge(attempt, folder, text):
     return judgement.verdict
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("earlier", "narrower"),
     [

@@ -117,6 +117,7 @@ def test_a_stage_of_other_files_leaves_the_headline_to_a_current_one(experiment,
     assert text.index("(kvm") < text.index("(none")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("source", [".", "experiments/swap", "experiments/upgrade", "experiments/build-time"])
 def test_results_of_another_experiment_are_refused(experiment, capfd, source):
     assert main(["summary", "--add", str(ROOT / source / "results")]) == EXIT_RESULTS
@@ -124,6 +125,7 @@ def test_results_of_another_experiment_are_refused(experiment, capfd, source):
     assert not (experiment.folder / "results").exists()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "old", "new"), [("CLAIM.md", "== 'Burstable'", "> 'B'"), ("manifests/pods.yaml", "100m", "1")]
 )

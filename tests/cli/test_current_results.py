@@ -181,6 +181,7 @@ def test_missing_finds_the_attempt_of_its_environment_behind_a_newer_one(experim
     assert node.count_nodes() == 2
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [[], ["--quick"]])
 def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags):
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml"]) == 0
@@ -220,6 +221,7 @@ def test_a_diff_names_the_values_of_one_side(experiment, node, capfd):
     assert "oom\\_score of ctl-guaranteed." in capfd.readouterr().out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("elsewhere", [False, True])
 def test_a_headline_names_no_version_that_falsified_it(experiment, node, monkeypatch, elsewhere):
     experiment.write(CLAIM.replace("when:", "headline: The pod is Burstable on {versions}\nwhen:"))
@@ -242,6 +244,7 @@ def test_an_import_can_be_repeated_after_committing_the_claims(experiment, node,
     assert len(list(Path("results").glob("*/class/0*"))) == 2
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("path", ["v1.36.5,v1.37.1,v1.36.5", "PodLevelResourcesFixKubeletQOSClass=on,off,on"])
 def test_the_steps_of_an_upgrade_path_are_not_reported_as_a_change(experiment, node, monkeypatch, path):
     def collect(ctx):

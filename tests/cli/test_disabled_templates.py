@@ -74,6 +74,7 @@ def test_a_template_that_may_contain_a_pod_is_listed(calls, worker, line):
     assert "app/templates/worker.yaml" in run("why . --render --details")[1]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "worker",
     [
@@ -99,6 +100,7 @@ def test_a_disabled_pod_beside_a_rendered_object_is_listed(calls):
     assert list_disabled("scan . --render") == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("line", ["scan .", *LINES])
 @pytest.mark.parametrize(
     ("worker", "helpers", "place"),

@@ -134,6 +134,7 @@ def test_an_attempt_of_another_release_of_the_lab_is_measured_again(runs, monkey
     assert runs.folders == ["."]
 
 
+@pytest.mark.exhaustive
 def test_a_failed_experiment_stops_no_other_and_runs_again_next_time(experiment, node, runs, capfd, monkeypatch):
     set_cores(monkeypatch, 2)
     add_experiment(experiment, "other")
@@ -273,6 +274,7 @@ def script(node, runs, outputs):
     runs.before = [prepare] * sum(map(len, outputs.values()))
 
 
+@pytest.mark.exhaustive
 def test_a_value_that_no_claim_reads_is_reported_with_its_raw_line(experiment, node, runs, capfd):
     add_experiment(experiment, "other")
     node.texts_by_version[NEW] = set_swap("0", ("emp-burstable", "be"))

@@ -144,6 +144,7 @@ steps = [
 RETIRED = OTHER.replace("```yaml", "```")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("files", "warning"),
     [

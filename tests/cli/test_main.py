@@ -121,6 +121,7 @@ def run_fresh(*argv):
     return result.stdout, set(result.stderr.split())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("command", ["scan", "why"])
 def test_scan_and_why_load_no_table_library(command):
     out, modules = run_fresh(command, "tests/data/charts.yaml")

@@ -95,6 +95,7 @@ def test_the_pods_of_a_chart_are_numbered_in_the_order_of_helm(ask):
     assert ask("try app --render")[1] == ["plain-1", "web-2", "hook-3"]
 
 
+@pytest.mark.exhaustive
 def test_a_scan_names_the_values_files_that_the_check_renders(ask):
     write_files(write_chart("shop/app", a=write_deployment("{{ .Values.name }}")))
     values = {

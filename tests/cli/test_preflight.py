@@ -132,6 +132,7 @@ def test_windows_has_no_nodes(cloud):
     assert not cloud.calls
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("parallel", "in_use", "expected"), [(5, 0, 3), (5, 1, 2), (2, 0, 2)])
 def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expected):
     for _ in range(in_use):
@@ -149,6 +150,7 @@ def test_the_releases_of_the_article(provider, versions):
     assert [cell.version for cell in plan.cells[:4]] == versions
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("provider", ["", "digitalocean", "local"])
 def test_only_a_run_that_rents_says_that_this_machine_must_stay_awake(cloud, capfd, provider):
     flags = ["--provider", provider] if provider else []
@@ -163,6 +165,7 @@ def test_the_doctor_suggests_a_switch_without_a_value(monkeypatch, capfd):
     assert read_output(capfd).strip().endswith("--quick --host root@127.0.0.1:1 --allow-node-commands")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("system", "machine"), [("darwin", "x86_64"), ("linux", "aarch64")])
 def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
     simulate(monkeypatch, system, machine)

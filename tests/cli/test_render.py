@@ -141,6 +141,7 @@ def test_other_values_are_not_evaluated(calls):
     assert entry["command"] == "helm template --values=app/values-prod.yaml app | lab scan -"
 
 
+@pytest.mark.exhaustive
 def test_a_failure_has_the_reason_of_the_tool_and_its_files_are_read(calls):
     write({**chart("bad", web=AFFECTED), "bad/fails": "", **chart("empty"), **chart("good", web=pod())})
 
@@ -302,6 +303,7 @@ def test_a_url_that_is_only_data_is_no_obstacle():
     assert list_classes("why . --render") == [(K, "BestEffort")]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("key", ["$ref", "$schema"])
 @pytest.mark.parametrize("place", ["app", "app/charts/sub"])

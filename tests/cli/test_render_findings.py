@@ -214,6 +214,7 @@ def test_a_tool_is_stopped_with_its_children_at_a_limit(script, monkeypatch, lin
     assert "helm did not finish in 0.2 s" in run(line)[1]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [[".", "--render"], ["--helm", "app"]])
 def test_a_signal_leaves_no_child_and_no_folder(script, tmp_path, flags):
     script("sleep 600 & echo $! >child; wait")

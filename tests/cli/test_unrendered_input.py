@@ -122,6 +122,7 @@ def test_the_lines_of_other_text_are_not_checked(name):
     assert list_findings("scan .") == []
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(
     ("call", "body", "line"),
@@ -144,6 +145,7 @@ def test_a_block_in_a_named_template_gets_its_line(call, body, line):
     assert finding["sources"] == [{"file": "app/templates/_a.tpl", "line": line, "member": None}]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(("kind", "code"), [("Secret", 0), ("Service", 0), ("Pod", 1), ("{{ .Values.kind }}", 1)])
 def test_a_disabled_object_is_judged_by_its_literal_kind(kind, code):

@@ -250,6 +250,7 @@ def test_an_eviction_through_the_api(why, status, kinds):
     assert [problem["kind"] for problem in why(pod, flags="--json")[0]["problems"]] == kinds
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("value", [1, "a", [1], {"terminated": 1}, {"terminated": {"exitCode": [], "reason": {}}}])
 def test_a_malformed_status_does_not_hide_a_kill(why, value):
     pods = [make_killed(f"p{number}-a") for number in range(5)]

@@ -162,6 +162,7 @@ def test_an_invalid_pod_does_not_affect_the_others(tmp_path, capsys):
     assert second["answers"][0]["class"] == "Burstable"
 
 
+@pytest.mark.exhaustive
 def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys, cache, artifacts, monkeypatch):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "pod.yaml").write_text(ONE.format("{}").replace("name: a,", ""))

@@ -29,5 +29,6 @@ def test_the_main_job_loads_only_the_harness(line):
     assert packages.isdisjoint({"tools", "workloads"})
 
 
+@pytest.mark.exhaustive
 def test_an_experiment_with_steps_loads_their_stage():
     assert "workloads" in list_packages("summary", "experiments/swap", "--check")

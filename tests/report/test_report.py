@@ -323,6 +323,7 @@ class Links(HTMLParser):
             self.lines[self._at[1]] += data
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("version", "stage"), [(BEFORE, "class"), (BEFORE, "kernel"), (AFTER, "quota"), (AFTER, "eviction")]
 )
@@ -537,6 +538,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     assert load_sides([BEFORE], Path("results"), lambda _: [analysis])[0].cells[0].points == {}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
 def test_names_are_escaped_in_markdown_and_html(name):
     reading = with_verdict(attempt(BEFORE, "class"), "class-controls", Verdict.UNKNOWN, name)
@@ -560,6 +562,7 @@ def test_csv_escapes_names_but_not_numbers(name, written):
     assert "-997" in {row["value"] for row in rows}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])
 def test_another_runc_shares_the_table_and_is_reported(shown, differs):
     attempts = [
@@ -632,6 +635,7 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
         assert "~~c~~" in render_text(markdown)
 
 
+@pytest.mark.exhaustive
 def test_control_characters_in_labels_leave_the_svg_files_well_formed():
     analysis = dataclasses.replace(
         build_analysis(attempt("v1.36.5", "cpu"), attempt(AFTER, "quota")), labels={"be": "\x1b", "cpu-ctl": "\x1b"}

@@ -383,6 +383,7 @@ WITHOUT_IDENTITY = {
 """The stamp that release 0.2.0-d gives WORKLOADS."""
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("sources", ["unchanged", "commented", "not recorded", "format 2"])
 def test_a_workload_measured_without_its_identity_is_a_result_of_an_earlier_release(make_lab, tmp_path, sources):
     manifest = tmp_path / "manifests/workloads.yaml"

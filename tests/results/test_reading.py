@@ -30,6 +30,7 @@ def attempt(tmp_path):
     return writer.seal()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("state", ["clean", "dirty", "untracked", "no-git"])
 def test_only_an_edited_claim_is_unknown_in_every_git_state(attempt, state):
     edited = []

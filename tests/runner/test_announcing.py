@@ -27,6 +27,7 @@ def read_lines(capfd):
     return [line.partition("] ")[2] for line in capfd.readouterr().err.splitlines()]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("quick", [False, True])
 def test_parallel_nodes_give_each_result_once_and_before_their_next_stage(announcing, capfd, quick):
     both = plan(replaying("class"), replaying("kernel"), cells=(OLD, NEW), parallel=2)

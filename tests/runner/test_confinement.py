@@ -151,6 +151,7 @@ def test_only_the_stages_that_allow_it_are_confined(measure):
     assert [name for name, state in states if state == "free"] == ["cpu", "watch", "steps", "kept"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("settings", "state"),
     [({"cpus": 3}, "confined"), ({"cpus": 4}, "free"), ({"contention": True}, "free"), ({"engine": "kvm"}, "free")],

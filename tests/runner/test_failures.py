@@ -94,6 +94,7 @@ def test_a_run_without_a_failure_leaves_no_folder(lab):
     assert not (lab.logs / "run").exists()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("phase", "end"), [("set-up", "gone"), ("install", "gone"), ("stage", "kept")])
 def test_ctrl_c_keeps_only_a_node_that_was_ready(lab, notes, phase, end):
     kept = []
@@ -185,6 +186,7 @@ def test_a_machine_that_exited_is_the_cause_of_a_lost_connection(lab, capfd):
     assert capfd.readouterr().err == "v1.34.12: the machine was killed\n"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("phase", [*PHASES, "hand-over"])
 @pytest.mark.parametrize("is_noticed", [True, False])
 def test_a_node_whose_machine_exited_is_not_kept(lab, notes, capfd, phase, is_noticed):
@@ -241,6 +243,7 @@ def test_the_folder_holds_no_token_or_key(lab):
         assert not any(secret in text for text in files.values())
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("end", [interrupt, raising(NodeFault("the kubelet exited"))], ids=["signal", "fault"])
 @pytest.mark.parametrize("saved", ["round.json", "other.json"])
 def test_a_stage_that_has_passed_its_checkpoint_is_stored_as_failed(lab, end, saved):

@@ -69,6 +69,7 @@ def test_a_disk_without_free_inodes_is_full(tmp_path, free_mib, monkeypatch, ino
         assert ("no free inodes" in watch.explain()) == is_full
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("keep", ["never", "failed", "always"])
 def test_a_full_disk_replaces_the_fault_of_the_node_and_ends_the_run(lab, notes, keep):
     lab.provider.node_changes = {"explain_full_disk": lambda: FULL}
@@ -93,6 +94,7 @@ def test_a_report_that_cannot_be_written_is_announced_and_leaves_no_empty_file(l
     assert not (lab.logs / "run").exists()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("mib", "parallel"), [(1100, 1), (5000, 2)])
 def test_no_more_nodes_run_at_a_time_than_have_room(lab, notes, tmp_path, free_mib, mib, parallel):
     free_mib[tmp_path] = mib

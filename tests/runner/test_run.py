@@ -232,6 +232,7 @@ def test_a_failed_stage_is_unknown_and_the_next_stage_runs(lab, notes):
     assert notes.read() == ["made", "kept"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("failure", "code"),
     [
@@ -250,6 +251,7 @@ def test_every_exit_path_deletes_the_node_and_discards_partial_attempts(lab, not
     assert list(lab.logs.glob("*/raw/node-facts.txt"))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("symptom", [lambda: None, raising(NodeError("timed out"))], ids=["unnoticed", "timeout"])
 def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab, notes, symptom, capfd):
     run(plan(replaying("class")), lab)

@@ -42,6 +42,7 @@ def start(request):
     return lambda stderr: subprocess.Popen(argv, cwd=ROOT, stderr=stderr, env=env)
 
 
+@pytest.mark.matrix
 def test_a_pipe_gets_plain_lines(start):
     lines = start(subprocess.PIPE).communicate()[1].decode().splitlines()
     assert [line.partition("] ")[2] or line for line in lines] == [
@@ -71,6 +72,7 @@ def test_a_terminal_gets_rows_from_child_processes(start):
     assert b"] warning: no patch" in output
 
 
+@pytest.mark.matrix
 def test_a_closed_pipe_changes_no_exit_code(start):
     reader, writer = os.pipe()
     os.close(reader)

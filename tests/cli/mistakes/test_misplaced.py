@@ -189,6 +189,7 @@ def test_a_common_mistake_gets_its_cause(experiment, capfd, monkeypatch, command
     assert fail(capfd, command).endswith(f"{advice}\n")
 
 
+@pytest.mark.exhaustive
 def test_an_export_says_that_a_spreadsheet_gets_csv(tmp_path, capfd):
     assert main(["export", str(tmp_path / "all.xlsx"), "--experiment", str(ROOT / "experiments/resize")]) == EXIT_OK
     assert "gets CSV, whatever its name says" in " ".join(capfd.readouterr().err.split())

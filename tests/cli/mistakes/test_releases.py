@@ -56,6 +56,7 @@ def lab(capfd):
     return run
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("suffix", ["-eks-2d5f260", "-gke.1183000", "+rke2r1"])
 @pytest.mark.parametrize(("distro", "label"), [("upstream", "v1.36.5"), ("k3s", "v1.36.5+k3s1")])
 def test_the_version_of_a_vendor_means_its_release(lab, suffix, distro, label):

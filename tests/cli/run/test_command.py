@@ -33,6 +33,7 @@ RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
 DISPROVED = CLAIM.replace("==", "~").replace("!=", "==").replace("~", "!=")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("claim", "missing", "fails", "code"),
     [
@@ -184,6 +185,7 @@ def test_a_quick_run_of_a_users_experiment_shows_its_values(experiment, node, ca
     assert "status_class='Burstable'" in capfd.readouterr().out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("argv", [["-v", *RUN], [*RUN, "-v"], RUN], ids=" ".join)
 def test_the_article_shows_claims_that_held_only_with_verbose(node, capfd, tmp_path, argv):
     node.texts_by_version["v1.37.1"] = UNFIXED_TEXTS

@@ -51,6 +51,7 @@ def test_the_summary_of_a_fresh_clone_fits_one_screen(clone):
     assert check_ending(clone, "reference", "summary") <= 24
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("stage", PREDICTIONS)
 def test_a_stage_has_its_table_and_then_its_verdict_with_the_value(clone, stage):
     Path("CLAIM.md").write_text(CLAIM.format(name="mine", stage=stage, prediction=PREDICTIONS[stage]))

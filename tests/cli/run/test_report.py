@@ -50,6 +50,7 @@ def test_reused_and_missing_results_are_named(experiment, node, capfd):
     assert "reused 1 result of earlier runs" in out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [[], ["--quiet"], ["--json"]], ids=str)
 def test_a_failure_prints_its_cause_and_ends_with_the_folder_of_logs(experiment, node, capfd, tmp_path, flags):
     fail_to_install(node, "v1.37.1")
@@ -92,6 +93,7 @@ def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, mon
     assert "- a note of the stage" in capfd.readouterr().out
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", [[], ["--json"]], ids=str)
 def test_a_run_of_the_article_says_what_it_reproduced(experiment, node, capfd, tmp_path, flags):
     assert main([*RUN, str(ROOT), "--results", str(tmp_path / "results"), *flags]) == EXIT_OK
@@ -135,6 +137,7 @@ def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, c
     assert capfd.readouterr().out.endswith("  lab summary --html report.html\n")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("flags", "expected"),
     [

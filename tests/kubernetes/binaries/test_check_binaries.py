@@ -153,6 +153,7 @@ def test_uv_installs_go_if_there_is_no_pip(tmp_path, monkeypatch):
     assert build.run.call_args.args[0][:3] == ["uv", "pip", "install"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("suffix", ["-eks-2d5f260", "-gke.1183000", "+k3s1", "-rc1+k3s1", "+rke2r1", "+7c85a5b"])
 def test_the_upstream_release_stands_for_that_of_a_vendor(check, suffix):
     assert check(VERSION + suffix).count(f"the upstream release {VERSION} stands for it") == 1

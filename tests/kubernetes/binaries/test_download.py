@@ -52,6 +52,7 @@ def get(cache, product=KUBERNETES, version="v1.37.1", artifacts=None):
     return Releases(cache=cache, artifacts=artifacts, progress=print).get(product, version)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["kubelet", "kubelet.sha256"])
 @pytest.mark.parametrize("fault", [503, 429, "truncate", "disconnect"])
 def test_transient_errors_are_retried(tmp_path, faults, name, fault):

@@ -50,6 +50,7 @@ def test_a_plan_that_changes_a_locked_gate_is_refused(plan, flags):
     assert "did you mean" not in error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("flags", ["--versions 1.34,1.37", "--versions 1.36 --distro k3s"])
 def test_the_gate_of_the_fix_is_refused_on_a_release_without_it(plan, flags):
     code, error = plan(f"{flags} --gate {FIX_GATE}=false --quick")

@@ -343,6 +343,7 @@ def test_every_droplet_with_the_nodes_tag_is_deleted_before_the_firewall(tmp_pat
     assert firewalls == [FIREWALL_ID] * 3
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("request_", "named", "left"),
     [

@@ -61,6 +61,7 @@ def test_a_locally_built_kernel_is_preferred_to_one_of_an_earlier_version(tmp_pa
     assert kernel.find(tmp_path, tmp_path) == (built, None)
 
 
+@pytest.mark.matrix
 @needs_tools
 @pytest.mark.parametrize(
     ("old", "new", "status", "problems"),
@@ -78,6 +79,7 @@ def test_an_unusable_patch_is_reported_and_left_out(tmp_path, recipe, old, new, 
     assert untested.startswith("linux-source 1-1 (tested: ")
 
 
+@pytest.mark.matrix
 @needs_tools
 @pytest.mark.parametrize(("old", "ending"), [(ORIGINAL, ""), ("other", "-unpatched")])
 def test_the_release_names_the_recipe_and_a_missing_patch(tmp_path, recipe, monkeypatch, old, ending):
@@ -110,6 +112,7 @@ def test_options_that_kconfig_changes_stop_the_build(tmp_path, recipe):
     assert not kernel.find(tmp_path, None)[0].exists()
 
 
+@pytest.mark.matrix
 @needs_tools
 @pytest.mark.parametrize(
     ("start", "precompiled"),

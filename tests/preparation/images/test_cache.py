@@ -69,6 +69,7 @@ def test_selects_amd64_from_an_index(registry, archive, fetch, is_pushed):
     assert b"arm64" not in content
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("architectures", [("arm64",), ("arm64", "s390x")])
 def test_rejects_other_architectures(registry, archive, fetch, architectures):
     name, _ = registry.push(build_image(archive, {"file": b""}, architectures), "app")

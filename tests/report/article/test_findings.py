@@ -144,12 +144,14 @@ def test_the_numbers_come_from_the_file(readings, published):
     assert "it measured 10.1% to 12.1%" in summary.render(*analyse(readings))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("damage", [lambda path: path.unlink(), lambda path: path.write_text("[")])
 def test_without_the_file_the_summary_says_so(readings, published, damage):
     damage(published)
     assert "The article's values are left out" in summary.render(*analyse(readings))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_measured_again", [False, True])
 @pytest.mark.parametrize(
     ("old", "new"), [('cpu = "500m" }', 'cpu = "900m" }'), ('["cpu-ctl", "cpu-emp"]', '["cpu-emp", "cpu-ctl"]')]
@@ -201,6 +203,7 @@ def test_a_column_of_several_versions_has_the_range_of_the_articles_values(readi
     assert "**9.5% to 12.6%** (article: 10.6% to 14.3%)" in summary.render(*analyse(readings))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("report", [summary, page])
 @pytest.mark.parametrize("stage", ["eviction", "eviction-priority"])
 def test_eviction_times_appear_only_with_their_causes_and_the_command_that_measures_them_alone(readings, report, stage):

@@ -68,6 +68,7 @@ def test_the_schedule_of_the_reference_is_no_change(capfd):
     assert (row["change"], row["b"]) == ("shared_cores", [21.9, 23.6, 21.4])
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("shared", "alone", "change"),
     [([40, 44], [20, 22], "shared_cores"), ([40, 44], [4, 5], "changed"), ([20, 22], [40, 44], "changed")],
@@ -77,6 +78,7 @@ def test_shared_cores_explain_only_the_time_that_was_lost(shared, alone, change)
     assert get_change(compare(".", EVICTION, shared, alone), EVICTION) == change
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("nodes", "change"), [(1, "changed"), (2, "shared_cores")])
 def test_without_load_samples_the_schedule_decides(monkeypatch, nodes, change):
     attempt = get_attempt("eviction")
@@ -88,6 +90,7 @@ def test_without_load_samples_the_schedule_decides(monkeypatch, nodes, change):
     assert get_change(compare(".", EVICTION, [40, 44], [20, 22], eviction=attempt), EVICTION) == change
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("confined", "times", "change"),
     [
@@ -112,6 +115,7 @@ def test_the_confinement_of_one_side_is_no_change(monkeypatch, confined, times, 
     assert get_change(compare(".", EVICTION, times, [20, 22]), EVICTION) == change
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("has_timer_slack", "change"), [(True, "shared_cores"), (False, "changed")])
 def test_the_timer_slack_of_one_side_is_no_change(monkeypatch, has_timer_slack, change):
     attempt = get_attempt("eviction")

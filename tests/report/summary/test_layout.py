@@ -98,6 +98,7 @@ def test_a_stage_that_only_another_kind_has_is_not_called_unmeasured(measured):
     assert "not measured" not in opening.lower()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("stage", "version"), [("cpu", "v1.34.12"), ("class", "v1.36.5"), ("", "")])
 def test_the_five_rows_never_wrap(reference, stage, version):
     readings = [

@@ -213,6 +213,7 @@ def test_steady_steal_time_leaves_open_only_the_cores_that_it_may_have_taken(lea
     assert Node(steal=in_turn(0.15)).collect().judge(claim).verdict is verdict
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_local", [True, False])
 @pytest.mark.parametrize(("cpus", "limit"), [(2, 0.4), (4, 0.25), (16, 0.2)])
 def test_the_cores_that_may_be_stolen_are_divided_by_the_cpus(is_local, cpus, limit):

@@ -95,6 +95,7 @@ def test_acceptance_and_warnings_are_those_of_kubectl(kubectl, judge):
         assert (bool(oracle.exit_status), tuple(list_warnings(oracle.stderr))) == (bool(answer.causes), answer.warnings)
 
 
+@pytest.mark.exhaustive
 def test_the_route_through_kubectl_gives_the_same_causes(kubectl, judge):
     direct, through_kubectl = (judge(*MIXED, client=client) for client in (kubectl, replace(kubectl, api=None)))
     assert [(answer.causes, answer.warnings) for answer in through_kubectl] == [

@@ -277,6 +277,7 @@ def test_two_overlays_share_a_base_with_helm_charts(check, charts):
     assert report.names >= {"test-db-1.0.0", "live-db-1.0.0"}
 
 
+@pytest.mark.matrix
 def test_nothing_is_requested_without_the_flag(check, remote):
     server, write = remote
     write(add_password(server.url))

@@ -37,6 +37,7 @@ def test_only_the_strict_check_fails_for_a_lesser_gap(check, files):
     assert "--allow-unjudged" not in text
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(("flag", "expected"), [("", 0), ("--strict", 1)])
 def test_values_that_lack_a_required_value(check, flag, expected):
@@ -79,6 +80,7 @@ def test_a_long_command_stays_on_one_line(capfd):
     assert command in capfd.readouterr().out
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize("size", [0, 2])
 def test_a_rejected_number_is_traced_by_its_key(check, size):

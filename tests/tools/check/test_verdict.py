@@ -274,6 +274,7 @@ def only_for(minor, text):
     return f'{{{{ if eq .Capabilities.KubeVersion.Minor "{minor}" }}}}\n{text}{{{{ end }}}}'
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(("later", "names"), [(accept(size=35), ["Gauge new"]), (REJECTED, ["Gauge a", "Gauge new"])])
 def test_what_a_chart_changes_between_versions_is_no_change_and_hides_no_rejection(check, later, names):
@@ -304,6 +305,7 @@ def test_what_other_values_only_repeat_is_counted_once(check):
     ]
 
 
+@pytest.mark.matrix
 @needs_helm
 @pytest.mark.parametrize(("minor", "gap", "code"), [(34, "values_failed", 0), (35, "chart_failed", 1)])
 def test_values_that_no_longer_render_fail_even_if_others_do(check, minor, gap, code):
@@ -340,6 +342,7 @@ def test_the_advice_names_the_command_that_was_run(check, command):
     assert f"COMMAND | lab {command} -" in text
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("command", ["check", "try"])
 @pytest.mark.parametrize(
     "files", [{"b.yaml.j2": SETTINGS}, {"b.yaml": f" {SETTINGS}"}, {"b.yaml": "kind: A\nmetadata: {name: b}"}]

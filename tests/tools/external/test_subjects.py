@@ -82,6 +82,7 @@ def test_the_pattern_of_a_schema_stays():
     assert PASSWORD not in error
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("subject", MISTAKES)
 def test_kustomize_names_the_subject(subject):
     error = build(MISTAKES[subject])

@@ -61,6 +61,7 @@ def list_accounted_files(source):
     return [part.file if isinstance(part, Unjudged) else part.item.file for part in parts]
 
 
+@pytest.mark.matrix
 @needs_kubectl
 @pytest.mark.parametrize(("paths", "is_built"), [(["repo"], False), (["repo", "repo.txt"], True), (["."], True)])
 def test_a_kustomization_follows_a_link_only_into_the_input(paths, is_built):

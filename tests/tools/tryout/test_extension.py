@@ -382,6 +382,7 @@ def test_the_phase_of_a_completed_pod_is_awaited(monkeypatch, is_last):
     assert line.startswith("Pod web: it has completed, and the kubelet has not set its phase yet; waiting")
 
 
+@pytest.mark.exhaustive
 def test_the_wait_is_announced_once_and_ends_at_the_limit(monkeypatch):
     seconds, (line,) = extend(monkeypatch, lambda seconds: find_pod("init-hangs-10"))
     assert seconds == extension.LIMIT_S
@@ -453,6 +454,7 @@ def delay_liveness(delay_s, failures=3):
     return lambda seconds: find_pod("ready-1", {"spec.containers.0.livenessProbe": probe})
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("failures", [3, 30])
 def test_a_ready_pod_is_watched_until_its_delayed_liveness_probe_has_run(monkeypatch, failures):
     """After 30 failures, the kill would come beyond the limit of the watch."""
@@ -569,6 +571,7 @@ def test_a_probed_port_on_which_the_pod_never_listened_is_named(listening, is_na
     assert ("app is probed on port 8080, but the pod listened only on 80" in stage.list_remarks(pod)) == is_named
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("result", "is_excused"),
     [

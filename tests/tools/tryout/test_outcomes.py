@@ -114,6 +114,7 @@ def test_a_job_is_judged_by_its_deadline(deadline_s, turns, outcome):
     assert judge("late", deadline_s=deadline_s, turns=turns).outcome is outcome
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("is_job", [False, True])
 @pytest.mark.parametrize(
     ("phase", "reason", "exit_code"),

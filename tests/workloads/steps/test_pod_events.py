@@ -155,6 +155,7 @@ def test_a_starved_probe_is_not_held_against_a_pod_that_has_recovered():
     assert judge(starve(raw, time_s), f"'restarted' not in {EVENTS} and steps.restart.pods.unready.ready") == "HELD"
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "expression",
     [

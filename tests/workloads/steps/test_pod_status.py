@@ -39,6 +39,7 @@ def parse_claim(expression):
     return parse_claims(f"```yaml\n{fields}\n```")[0]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "expression",
     [
@@ -67,6 +68,7 @@ def test_the_verdict_names_the_absent_key():
     assert f"found {STATUS}.resources.limits.cpu='absent'" in judgement.reason
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("expression", "reason"),
     [

@@ -14,6 +14,7 @@ START_S = json.loads(RAW["1-cgroups.jsonl"].splitlines()[0])["t"]
 STARVED = starve(RAW, START_S)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "expression",
     [

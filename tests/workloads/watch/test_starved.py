@@ -46,6 +46,7 @@ def test_a_probe_or_a_slow_start_on_a_starved_node_is_not_blamed(name, seen):
     assert "measure again when this machine is quieter" in remark
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["ready-1", "restarted-2", "crash-loop-3", "oom-4", "init-fails-9"])
 def test_oom_kills_and_a_programs_own_exits_stand(name):
     assert read_outcome(starve_watch(WATCH), name) == read_outcome(WATCH, name)
@@ -65,6 +66,7 @@ def test_a_probe_that_still_kills_after_the_disturbance_is_named():
     assert read_outcome(starve_watch(WATCH, lambda time_s: time_s > start_s), "probe-5")[1] == 3
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "expression",
     [
@@ -169,6 +171,7 @@ def test_the_own_exit_of_a_container_that_is_late_stands():
     assert decide(stage.STAGE, starve_watch(make_unready("restarted-2")), expression)[0].verdict is Verdict.HELD
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("message", "is_late"),
     [
@@ -188,6 +191,7 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
     assert ("the node was starved" in read_outcome(starve_watch(raw), "ready-1")[0]) == is_late
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("error", "exit_code"), [("context deadline exceeded", 3), ("context canceled", 3), ("no such file", 1)]
 )

@@ -127,6 +127,7 @@ def judge(outcome, *causes):
 CRASHED = judge(Outcome.FAILED, Cause.ERROR_EXIT)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("old", "new", "effects", "is_same"),
     [
