@@ -232,6 +232,7 @@ READINESS = {"container": {"readinessProbe": PROBE}}
 SERVER = {"container": {"command": ["server"]}}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("step", "pod", "is_decided"),
     [

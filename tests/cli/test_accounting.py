@@ -113,6 +113,7 @@ SCOPES = {
 }  # fmt: skip
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("files", "expected"), SCOPES.values(), ids=SCOPES)
 def test_all_commands_apply_a_limit_range_to_the_same_pods(files, expected):
     write(files)

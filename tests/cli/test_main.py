@@ -22,6 +22,7 @@ def repository(monkeypatch):
     monkeypatch.chdir(ROOT)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("args", "message"),
     [

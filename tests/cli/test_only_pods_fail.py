@@ -41,6 +41,7 @@ def test_the_values_of_a_chart_are_no_pod_when_they_are_a_template():
     assert list_findings("scan .") == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     "text",
     [

@@ -47,6 +47,7 @@ def test_a_passing_scan_has_one_line_for_each_kind_of_input():
         assert all(text in run(f"scan . {flag}")[1] for text in ("helm template shop", "dns.yaml:5"))
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("subcommand", ["scan", "why"])
 @pytest.mark.parametrize(
     ("text", "code"),

@@ -46,6 +46,7 @@ def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, 
     assert main(RUN) == 0
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("content", ["", "{", "[]", '{"seconds": {}}', "\0\0"])
 def test_a_damaged_run_record_is_skipped(experiment, node, content):
     write_atomically(Path("results/_runs/20260101T000000Z-0001/upstream-v1.37.1.class.json"), content)

@@ -20,6 +20,7 @@ from tests.helpers.stored_files import find_files
 STEP = '[[steps]]\nname = "a"\n'
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("text", "message"),
     [

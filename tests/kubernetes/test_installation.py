@@ -163,6 +163,7 @@ def test_an_exit_ends_the_wait_for_the_api_server(install, machine):
         install()
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("state", ["failed", "inactive", "activating"])
 @pytest.mark.parametrize(("cell", "unit"), [(UPSTREAM, "lab-kubelet"), (UPSTREAM, "containerd"), (K3S, "k3s")])
 def test_a_unit_that_is_not_active_fails_both_checks(install, machine, cell, unit, state):

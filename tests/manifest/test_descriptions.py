@@ -15,6 +15,7 @@ PARTS = [
 ]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("part", PARTS)
 @pytest.mark.parametrize("above", ["", "\n", "$ kubectl describe pod web\n...\n", "```console\n"])
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])

@@ -30,6 +30,7 @@ from tests.helpers.stored_files import find_files
 
 RELEASES = sorted(path.parent for path in find_files(Path(__file__).parent, "*/views.json"))
 NEWEST = max((folder.name for folder in RELEASES), key=lambda name: Version.parse(f"v{name.partition('-')[0]}"))
+FIRST_OF_EACH_FORMAT = ("0.1.0-a", "0.1.0-b", "0.2.0-a", "0.2.0-c")
 
 
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
@@ -59,6 +60,7 @@ def load_verdicts(folder: Path, place: str) -> dict[str, str]:
     return {entry["claim"]: entry["outcome"] for entry in stored}
 
 
+@pytest.mark.matrix(*(f"{name}-{migrated}" for name in (*FIRST_OF_EACH_FORMAT, NEWEST) for migrated in (False, True)))
 @pytest.mark.parametrize("migrated", [False, True])
 def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
     if migrated:

@@ -434,6 +434,7 @@ def test_another_environment_or_release_gets_its_own_table(make_lab):
 CAPTURE = load(NEW.version, "class")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("attempts", "is_reused"),
     [

@@ -160,6 +160,7 @@ def test_only_a_small_user_mode_node_without_contention_is_confined(measure, set
     assert measure("class", **settings) == [state, "free"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("settings", "has_timer_slack"),
     [

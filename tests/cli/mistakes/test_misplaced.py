@@ -113,6 +113,7 @@ def test_an_option_is_no_item_of_a_list(experiment, capfd):
     assert "--quick,1.37" not in fail(capfd, "plan --versions --quick 1.37")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("command", "suggestion"),
     [

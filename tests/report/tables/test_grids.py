@@ -179,6 +179,7 @@ def test_terminal_tables_are_split_so_that_no_word_breaks(readings):
     assert sum(len(header) - 1 for header, _ in tables if header[0] == "Setting") == 8
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
 @pytest.mark.parametrize("label", ["v1.34.12", "v1.37.1", "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"])
 def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings, stage, label):

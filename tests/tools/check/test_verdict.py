@@ -126,6 +126,7 @@ def test_a_new_rejection_has_the_line_of_its_field_and_fails(check):
     }
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("answers", "words", "code"),
     [
@@ -358,6 +359,7 @@ def test_the_flag_excuses_a_gap_and_no_harm(check, command, files):
     assert (code, "b.yaml" in text) == (0, True)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(("command", "flags"), [("check", ""), ("try", "--render --strict")])
 @pytest.mark.parametrize(
     ("tool", "files"), [("helm", write_chart(a=SETTINGS)), ("kubectl", {"app/kustomization.yaml": "resources: []"})]

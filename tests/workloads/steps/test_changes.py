@@ -78,6 +78,7 @@ def test_changes_within_one_second_keep_their_number_and_order():
     assert [event.kind for event in events if event.time_s == last_s] == [Kind.READY, Kind.UNREADY] * 2
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("expression", "unseen", "seen"),
     [

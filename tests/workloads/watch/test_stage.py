@@ -204,6 +204,7 @@ def test_timings_without_kvm_are_marked(engine, row):
 # Damaged copies
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("pod", "changes", "expected"),
     [
@@ -247,6 +248,7 @@ def test_damage_changes_only_the_values_that_depend_on_it(watched, pod, changes,
     assert read_container(damage(RAW, *changes), pod) == before | expected
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "change", "pattern", "code"),
     [
