@@ -7,12 +7,13 @@ The nodes of parallel tests starve each other, and an emulated node starves its 
 import math
 import sys
 from dataclasses import replace
-from functools import partial
+from functools import partial, partialmethod
 
 from lab.cli.main import start
 from lab.kubernetes import contract
 from lab.kubernetes.upstream import distribution, services
 from lab.nodes.local import provider
+from lab.nodes.ssh import SshHost
 from lab.observe import starvation
 from lab.runner import confinement
 from lab.stages import qos_class
@@ -25,6 +26,10 @@ from lab.workloads.watch import collect
 def press_longer(press, slowdown, ctx, *args):
     params = {**ctx.params, "deadline_s": ctx.params["deadline_s"] * slowdown}
     press(replace(ctx, params=params), *args)
+
+
+def run_longer(host, run, slowdown, command):
+    return run(host, replace(command, timeout_s=command.timeout_s * slowdown))
 
 
 if __name__ == "__main__":
@@ -43,6 +48,8 @@ if __name__ == "__main__":
         contract.KUBELET["runtimeRequestTimeout"] = f"{2 * slowdown}m"
         # An eviction took up to a minute.
         hog.press = partial(press_longer, hog.press, slowdown)
+        # Collecting the node's facts took more than two minutes.
+        SshHost.run = partialmethod(run_longer, SshHost.run, slowdown)
     starvation.LEAST_WAIT_S = math.inf
     # Other tests keep every core busy.
     confinement.MOST_OTHER_WORK = math.inf
