@@ -4,6 +4,7 @@
 
     results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
+    results/<cell>/.gitignore        makes Git take whole attempts
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same for quick runs, which no summary includes
     results/_reference/...           the same for what comes with the lab, see :mod:`lab.results.reference`
@@ -44,6 +45,25 @@ QUICK_RUN = "a quick run"
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
+_GITIGNORE = """\
+# An attempt is unreadable without all of its files, so these lines override rules such as *.log.
+!/.gitignore
+!/*/claims.json
+!/*/[0-9]*/stamp.json
+!/*/[0-9]*/SHA256SUMS
+!/*/[0-9]*/raw/
+!/*/[0-9]*/raw/[A-Za-z0-9]*
+"""
+"""The content of ``<cell>/.gitignore``. Git does not read it if the cell's folder, or one above it, is ignored.
+
+No pattern matches an unfinished attempt or a file such as ``raw/.DS_Store``, because their names start with a dot.
+Do not edit the text: two people who add the same file with different content get a merge conflict.
+"""
+_RESTORE_OR_MOVE = "Restore it from Git, or else move the attempt out of the results folder"
+_RESTORE_ADD_OR_MOVE = (
+    "Restore it from Git. If Git never had a missing file, run `git add -f` on the results where they were measured, "
+    "or else move the attempt out of the results folder"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -314,6 +334,7 @@ class AttemptWriter:
                 (self._partial / "raw").mkdir(parents=True)
                 for name in self._raw_files:
                     shutil.copyfile(self.path / name, self._partial / name)
+            _write_gitignore(self._folder.parent)
             sealed = self._move_into_place()
         shutil.rmtree(self.path, ignore_errors=True)
         return _load(sealed)
@@ -327,7 +348,13 @@ class AttemptWriter:
         names = sorted(["stamp.json", *self._raw_files])
         sums = [f"{compute_sha256(self._partial / name)}  {name}\n" for name in names]
         (self._partial / SUMS).write_text("".join(sums))
-        return self._partial.rename(self._folder / f"{number:04d}-{self._token}")
+        # Otherwise the rename can reach the disk first, and a power cut leaves an attempt with empty files.
+        for name in (*names, SUMS, "raw"):
+            _flush(self._partial / name)
+        _flush(self._partial)
+        sealed = self._partial.rename(self._folder / f"{number:04d}-{self._token}")
+        _flush(self._folder)
+        return sealed
 
 
 def now() -> str:
@@ -345,6 +372,27 @@ def read_text(file: Path) -> str:
     return file.read_bytes().decode("utf-8", errors="surrogateescape")
 
 
+def _write_gitignore(cell_folder: Path) -> None:
+    """Write the cell's ``.gitignore`` unless it has one, which the user may have edited."""
+    path = cell_folder / ".gitignore"
+    if os.path.lexists(path):
+        return
+    # A run requires only the folders of its stages to be writable, and must not lose a measurement over this file.
+    with suppress(PermissionError):
+        write_atomically(path, _GITIGNORE)
+        _flush(path)
+
+
+def _flush(path: Path) -> None:
+    """Write a file or a folder's entries to the disk. Some file systems refuse that, which is no error."""
+    with suppress(OSError):
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
 def _is_remnant(folder: Path) -> bool:
     """Git keeps the folder of a removed attempt if that has an untracked file, such as ``.DS_Store``."""
     if (folder / SUMS).exists() or (folder / "stamp.json").exists():
@@ -354,25 +402,45 @@ def _is_remnant(folder: Path) -> bool:
 
 def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return an attempt's listed and unlisted files. Raise ResultsError if a listed file is missing or modified."""
-    # An attempt without a checksum of its stamp counts as changed.
-    listed = {"stamp.json": ""}
-    for line in (folder / SUMS).read_text().splitlines():
-        digest, name = line.split("  ", 1)
-        listed[name] = digest
+    listed = _read_checksums(folder)
     present: set[str] = set()
     for parent, _, files in os.walk(folder):
         parts = Path(parent).relative_to(folder).parts
         present.update("/".join([*parts, name]) for name in files)
     present.discard(SUMS)
-    changed = []
-    for name, digest in listed.items():
-        if name not in present or compute_sha256(folder / name) != digest:
-            changed.append(name)
-    if changed:
-        names = ", ".join(sorted(changed))
-        raise ResultsError(f"{folder}: changed since it was stored: {names}; restore it from git")
+    missing = listed.keys() - present
+    changed = [name for name in listed.keys() & present if compute_sha256(folder / name) != listed[name]]
+    if missing or changed:
+        raise ResultsError(_describe_damage(folder, missing=missing, changed=changed))
     unlisted = present - listed.keys()
     return tuple(sorted(listed)), tuple(sorted(unlisted))
+
+
+def _read_checksums(folder: Path) -> dict[str, str]:
+    """Return the checksums of an attempt by file name. Raise ResultsError if their file is missing or damaged."""
+    try:
+        lines = read_text(folder / SUMS).splitlines()
+    except FileNotFoundError:
+        raise ResultsError(_describe_damage(folder, missing=[SUMS])) from None
+    checksums = {}
+    for line in lines:
+        digest, _, name = line.partition("  ")
+        checksums[name] = digest
+    has_invalid_line = "" in checksums
+    if has_invalid_line or "stamp.json" not in checksums:
+        raise ResultsError(_describe_damage(folder, changed=[SUMS]))
+    return checksums
+
+
+def _describe_damage(folder: Path, *, missing: Collection[str] = (), changed: Collection[str] = ()) -> str:
+    """Name the damaged files and the remedy. An ignore rule can explain a missing file, but not a changed one."""
+    findings = []
+    if missing:
+        findings.append(f"missing: {', '.join(sorted(missing))}")
+    if changed:
+        findings.append(f"changed since it was stored: {', '.join(sorted(changed))}")
+    advice = _RESTORE_ADD_OR_MOVE if missing else _RESTORE_OR_MOVE
+    return f"{folder}: {'; '.join(findings)}. {advice}"
 
 
 def _load(path: Path) -> Attempt:
@@ -403,4 +471,4 @@ def _load(path: Path) -> Attempt:
             stray_files=stray_files,
         )
     except (OSError, KeyError, ValueError) as error:
-        raise ResultsError(f"{path} cannot be read as an attempt ({error!r}); restore it from git") from error
+        raise ResultsError(f"{path} cannot be read as an attempt ({error!r}). {_RESTORE_OR_MOVE}") from error

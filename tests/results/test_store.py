@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import json
+import os
 import subprocess
 
 import pytest
@@ -33,6 +35,12 @@ def begin(store, *, quick=False, shown=(), scratch=None):
     for name, text in RAW.items():
         writer.save(name, text)
     return writer
+
+
+def read_error(store):
+    with pytest.raises(ResultsError) as caught:
+        store.attempts()
+    return str(caught.value)
 
 
 def test_an_attempt_round_trips_and_passes_sha256sum(store):
@@ -100,20 +108,76 @@ def test_quick_runs_and_stand_ins_are_invalid(store):
 
 
 @pytest.mark.parametrize(
-    ("name", "change"),
+    ("name", "content"),
     [
-        ("raw/pods.json", lambda file: file.write_text("{} \n")),
-        ("raw/pods.json", lambda file: file.unlink()),
-        ("stamp.json", lambda file: file.write_text(file.read_text().replace("1", "2"))),
-        ("stamp.json", lambda file: file.with_name("SHA256SUMS").write_text("")),
+        ("raw/pods.json", b"{} \n"),
+        ("stamp.json", b""),
+        ("SHA256SUMS", b""),
+        ("SHA256SUMS", b"\0\xff"),
+        ("SHA256SUMS", b"<<<<<<< HEAD\n0  stamp.json\n"),
     ],
-    ids=["changed", "removed", "stamp", "unlisted"],
 )
-def test_a_changed_file_is_reported(store, name, change):
-    change(begin(store).seal().path / name)
+def test_a_changed_file_is_reported(store, name, content):
+    path = begin(store).seal().path
+    (path / name).write_bytes(content)
 
-    with pytest.raises(ResultsError, match=f"0001.*{name}"):
-        store.attempts()
+    assert read_error(store) == (
+        f"{path}: changed since it was stored: {name}. "
+        "Restore it from Git, or else move the attempt out of the results folder"
+    )
+
+
+@pytest.mark.parametrize("name", ["raw/journal.log", "stamp.json", "SHA256SUMS"])
+def test_a_missing_file_is_reported(store, name):
+    path = begin(store).seal().path
+    (path / name).unlink()
+
+    assert read_error(store) == (
+        f"{path}: missing: {name}. Restore it from Git. If Git never had a missing file, "
+        "run `git add -f` on the results where they were measured, or else move the attempt out of the results folder"
+    )
+
+
+def test_missing_and_changed_files_are_listed_apart(store):
+    path = begin(store).seal().path
+    (path / "raw/journal.log").unlink()
+    (path / "raw/pods.json").write_text("")
+
+    assert "missing: raw/journal.log; changed since it was stored: raw/pods.json." in read_error(store)
+
+
+@pytest.mark.parametrize("has_scratch", [False, True])
+def test_an_attempt_is_on_the_disk_before_it_gets_its_name(store, monkeypatch, tmp_path_factory, has_scratch):
+    sizes = {}
+
+    def record_size(descriptor):
+        if not store.attempts():
+            status = os.fstat(descriptor)
+            sizes[status.st_ino] = status.st_size
+
+    monkeypatch.setattr(os, "fsync", record_size)
+    scratch = tmp_path_factory.mktemp("logs") if has_scratch else None
+    folder = begin(store, scratch=scratch).seal().path
+
+    for path in (folder, *folder.rglob("*"), store.root / CELL.name / ".gitignore"):
+        status = path.stat()
+        assert sizes.get(status.st_ino) == status.st_size, path
+
+
+def test_a_refused_fsync_is_no_error(store, monkeypatch):
+    def refuse(descriptor):
+        raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+
+    monkeypatch.setattr(os, "fsync", refuse)
+    assert begin(store).seal().raw() == RAW
+
+
+def test_an_attempt_is_stored_even_if_the_gitignore_cannot_be(store, monkeypatch):
+    def refuse(path, content):
+        raise OSError(errno.EACCES, os.strerror(errno.EACCES))
+
+    monkeypatch.setattr("lab.results.store.write_atomically", refuse)
+    assert begin(store).seal().raw() == RAW
 
 
 def test_a_newer_format_is_rejected_with_advice(store):
