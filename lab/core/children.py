@@ -65,18 +65,24 @@ class Child(Generic[T]):
 def prepare_beside(prepare: Callable[[], object], *, fork: bool) -> Iterator[None]:
     """Call a function in a child process during the block. Wait for it afterwards, or stop it if the block fails.
 
-    This only saves time. The function must be called again when its work is needed, which reports its errors.
+    An expected error of the function is raised after the block. A child that is killed has none, so the caller must
+    check that the work is done.
     """
 
-    def run() -> None:
-        with suppress(LabError, OSError, Interrupted), interrupt_on_signal():
-            prepare()
+    def run() -> LabError | OSError | None:
+        try:
+            with suppress(Interrupted), interrupt_on_signal():
+                prepare()
+        except (LabError, OSError) as error:
+            return error
+        return None
 
     child = Child(run, fork=fork)
     try:
         child.start()
         yield
-        child.join()
+        if error := child.join():
+            raise error
     finally:
         child.stop()
         child.join()

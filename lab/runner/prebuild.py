@@ -1,18 +1,22 @@
-"""Build missing binaries and the node image in parallel. This only saves time: both are also built on demand."""
+"""Build missing binaries and the node image in parallel, before any cell needs them."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 
 from lab.core.children import prepare_beside
-from lab.core.model import Cell
+from lab.core.model import Cell, LabError, NodeError
 from lab.core.progress import Display
 from lab.kubernetes import Kubernetes
 from lab.kubernetes.binaries.build import format_build_time
 from lab.nodes.contract import Provider
+
+
+class NodeBuildError(NodeError):
+    """This machine cannot build the image or the kernel of its nodes."""
 
 
 def build_missing(
@@ -24,7 +28,10 @@ def build_missing(
     *,
     with_addons: bool = False,
 ) -> None:
-    """Build everything that the cells need and that is neither cached nor downloadable."""
+    """Build everything that the cells need and that is neither cached nor downloadable.
+
+    The node's image and kernel get two tries. Then NodeBuildError ends the run, or else every cell would try again.
+    """
     needed = dict(provider.builds())
     for cell in cells:
         needed.update(kubernetes.builds(cell))
@@ -34,13 +41,18 @@ def build_missing(
         return
     log(f"one-time build: {', '.join(needed)}; {format_build_time(sum(needed.values()))}")
     display = display or Display()
-    with prepare_beside(partial(_prepare, provider, display), fork=provider.is_local):
+    with prepare_beside(partial(_try_to_prepare, provider, display), fork=provider.is_local):
         for cell in cells:
             with _show_build(display, f"Kubernetes {cell.version}", kubernetes.builds(cell)):
                 kubernetes.prepare(cell)
             if with_addons:
                 with _show_build(display, "kube-proxy and CoreDNS", kubernetes.list_addon_builds(cell)):
                     kubernetes.prepare_addons(cell)
+    if provider.builds():
+        try:
+            _prepare(provider, display)
+        except NodeError as error:
+            raise NodeBuildError(str(error)) from error
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:
@@ -49,6 +61,12 @@ def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]
         return nullcontext()
     cpus = max(1, (os.cpu_count() or 1) // 2)
     return display.build(name, sum(cpu_s for _, cpu_s in builds) / cpus)
+
+
+def _try_to_prepare(provider: Provider, display: Display) -> None:
+    """The second try reports the error."""
+    with suppress(LabError, OSError):
+        _prepare(provider, display)
 
 
 def _prepare(provider: Provider, display: Display) -> None:

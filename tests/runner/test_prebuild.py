@@ -14,7 +14,7 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import image, kernel
 from lab.nodes.local.provider import LocalProvider
-from lab.runner.prebuild import build_missing
+from lab.runner.prebuild import NodeBuildError, build_missing
 
 CELL = Cell(distro="upstream", version="v1.38.0")
 
@@ -66,6 +66,27 @@ def test_a_failed_build_stops_the_other(tmp_path):
         build_missing([CELL], FakeBuilder(tmp_path, fails=True), FakeBuilder(tmp_path, fails=True), print)
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "node").read_text()), 0)
+
+
+@pytest.mark.parametrize("engine", ["user-mode", "kvm"])
+def test_an_image_that_cannot_be_built_is_tried_twice(tmp_path, monkeypatch, engine):
+    tries = tmp_path / "tries"
+    built_kernel = tmp_path / "kernel"
+
+    def fail(*_):
+        with tries.open("a") as file:
+            print("image", file=file)
+        raise NodeError("mmdebstrap failed")
+
+    monkeypatch.setenv("LAB_ACCEL", engine)
+    monkeypatch.setattr(image, "ensure", fail)
+    monkeypatch.setattr(kernel, "ensure", lambda *_: built_kernel.touch())
+    monkeypatch.setattr(LocalProvider, "_lacks_kernel", lambda self: not built_kernel.exists())
+    provider = LocalProvider(tmp_path / "cache", None, NodeOptions(), print)
+
+    with pytest.raises(NodeBuildError, match="mmdebstrap failed"):
+        build_missing([], FakeBuilder(tmp_path, ()), provider, print)
+    assert tries.read_text().split() == ["image", "image"]
 
 
 def test_nothing_is_printed_if_nothing_needs_building(tmp_path):
