@@ -37,7 +37,9 @@ def doctor(
     if chosen.is_local and nodes.provider is None:
         checks.append(Check("cloud", "no token: nodes are local"))
     failed = [check for check in checks if check.fix]
-    notes = [] if failed else _check_releases(chosen, artifacts)
+    notes = _check_left_over_nodes()
+    if not failed:
+        notes += _check_releases(chosen, artifacts)
     checks += notes
     if as_json:
         # "name" is a legacy alias of "what".
@@ -46,11 +48,18 @@ def doctor(
         rows = [[_describe_status(check), check.name, check.state] for check in checks]
         console.show_table(["", "check", "state"], rows)
         console.show(NOT_READY if failed else _suggest_command(chosen, nodes, artifacts))
-        for note in notes:
-            console.show(f"First see the note on {note.name} above.")
+        for name in dict.fromkeys(note.name for note in notes):
+            console.show(f"First see the note on {name} above.")
         for check in failed:
             console.show_line(f"  {check.name}: {check.fix}")
     return NodeError.exit_code if failed else EXIT_OK
+
+
+def _check_left_over_nodes() -> list[Check]:
+    """Return a note for each local node that a run has left. It burdens this machine, whichever provider is chosen."""
+    cls = load_provider("local")
+    local = cls(get_cache_folder(), None, cls.options(), console.say)
+    return [Check("nodes", warning, is_warning=True) for warning in local.list_warnings()]
 
 
 def _check_releases(provider: Provider, artifacts: Path | None) -> list[Check]:

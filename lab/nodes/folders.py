@@ -12,7 +12,7 @@ import re
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import ClassVar
@@ -27,6 +27,9 @@ ADDRESS = "address.json"
 KUBECONFIG = Path("control-plane/admin.kubeconfig")
 LEFT_OVER = "left over (lab gc removes it)"
 
+_placeholders: dict[str, str] = {}
+"""The names and addresses of the nodes that this process has created, and what :func:`anonymize` writes for them."""
+
 
 class FolderProvider(Provider):
     """A provider that stores the state of its nodes in ``subfolder`` of the cache."""
@@ -39,11 +42,20 @@ class FolderProvider(Provider):
 
     def list_nodes(self) -> list[NodeRecord]:
         """List the nodes created from this machine."""
-        return [self._describe(folder) for folder in _list_folders(self._folders)]
+        records = []
+        for folder in _list_folders(self._folders):
+            # A parallel run may delete its node at any moment.
+            with suppress(FileNotFoundError):
+                records.append(self._describe(folder))
+        return records
 
     def _describe(self, folder: Path) -> NodeRecord:
+        """Raise FileNotFoundError if the node has been deleted."""
+        # A run keeps or deletes its node before it releases the lock, so the lock is tested first.
+        is_locked = is_in_use(folder)
+        folder.stat()
         remaining_s = _read_expiry(folder) - time.time()
-        if is_in_use(folder):
+        if is_locked:
             state = "in use"
         elif remaining_s <= 0 or self._has_stopped(folder):
             state = LEFT_OVER
@@ -79,6 +91,7 @@ def create_locked(parent: Path, node_id: str) -> Iterator[Path]:
     """Create a node's folder and lock it until the block exits."""
     import fcntl  # Windows lacks it, and imports the providers for `lab run --help`.
 
+    _placeholders[node_id] = "NODE"
     folder = parent / node_id
     folder.mkdir(mode=0o700, parents=True)
     descriptor = os.open(folder, os.O_RDONLY)
@@ -111,6 +124,18 @@ def is_in_use(folder: Path) -> bool:
 def save_address(folder: Path, address: Address) -> None:
     """Save the node's SSH address for `lab ssh`."""
     write_atomically(folder / ADDRESS, json.dumps(asdict(address), default=str))
+    _placeholders[address.host] = "ADDRESS"
+    _placeholders[address.known_as] = "ADDRESS"
+
+
+def anonymize(text: str) -> str:
+    """Replace the names and addresses of this process's nodes, so that the errors of two nodes can be compared.
+
+    For example, ``v1-37-1-0a1b2c at 192.0.2.7: timed out`` becomes ``NODE at ADDRESS: timed out``.
+    """
+    for name in sorted(_placeholders, key=len, reverse=True):
+        text = re.sub(rf"(?<!\w){re.escape(name)}(?!\w)", _placeholders[name], text)
+    return text
 
 
 def load_address(folder: Path) -> Address:

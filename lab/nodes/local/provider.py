@@ -104,6 +104,15 @@ class LocalProvider(folders.FolderProvider):
         require(checks)
         self._warn(checks)
 
+    def list_warnings(self) -> list[str]:
+        """Name the nodes that `lab gc` would delete."""
+        try:
+            left_over = [record.id for record in self.list_nodes() if record.is_left_over]
+        except (OSError, ValueError) as error:
+            # The folder of another user's node, or one that a power cut has damaged, must not prevent a run.
+            return [f"cannot tell whether an earlier run left a local node: {error}"]
+        return [f"an earlier run left the local node {name}: run `lab gc` to delete it" for name in left_over]
+
     def list_missing_features(self) -> tuple[str, ...]:
         """See :class:`lab.nodes.contract.Provider`. A kernel that the lab builds itself lacks nothing."""
         if not self._uses_user_mode():
