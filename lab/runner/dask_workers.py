@@ -3,24 +3,40 @@
 from __future__ import annotations
 
 import io
+import json
+import os
 import subprocess
 import sys
 import tarfile
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from filelock import FileLock
 
-from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
+from lab.core.files import write_atomically
+from lab.core.model import EXIT_BUG, EXIT_OK, JSON, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.importing import plan_import, store_offers
 from lab.results.reading import read_all
 from lab.results.store import Store
+from lab.runner.failures import CellFailure, OnFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
+FAILURE_FILE = "_LAB_WORKER_FAILURE_FILE"
+"""The variable in which a worker tells its `lab run` where to write why it failed. It is no setting for users."""
 
-def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
+
+class WorkerError(NodeError):
+    """`lab run` failed on a worker. ``details`` has the fields of its CellFailure, if it could tell them."""
+
+    def __init__(self, message: str, details: JSON | None = None) -> None:
+        super().__init__(message)
+        self.details = details or {}
+
+
+def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
     """Measure the cells on Dask workers and import their results."""
     from dask.distributed import Client, as_completed
 
@@ -37,18 +53,25 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
         cells_by_task = {}
         for cell in plan.cells:
             args = plan.list_arguments(cell)
-            task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
+            task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
             cells_by_task[task] = cell
         for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
-            codes.append(_receive_results(task, cells_by_task[task], plan, lab))
+            codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
     return combine_exit_codes(codes)
 
 
-def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
+def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
     """Import the results of a task that has ended, and return the exit code of its cell."""
     if task.status != "finished":
-        cause = task.exception() if task.status == "error" else "the connection to the scheduler was lost"
-        lab.display.report_error(f"{cell.label}: {cause}")
+        error = task.exception() if task.status == "error" else "the connection to the scheduler was lost"
+        if isinstance(error, WorkerError) and error.details:
+            failure = CellFailure(cell=cell, **error.details)
+        else:
+            failure = CellFailure(cell=cell, cause=str(error))
+        # A failed build is the same for every cell, so only the ending reports it.
+        if not failure.is_build:
+            lab.display.report_error(f"{cell.label}: {error}")
+        on_failure(failure)
         return NodeError.exit_code
     results, left_behind = task.result()
     with tempfile.TemporaryDirectory() as folder:
@@ -61,28 +84,56 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
     for reading in read_all(stored, lab.claims):
         lab.announce_result(reading)
     if left_behind:
-        lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
+        cause = f"resources were left behind on the worker: {left_behind}"
+        lab.display.report_error(f"{cell.label}: {cause}")
+        on_failure(CellFailure(cell=cell, cause=cause))
         return CleanupError.exit_code
     return EXIT_OK
 
 
-def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
-    """Measure a cell under a machine-wide lock. Return the results archive and the log tail if resources leaked."""
+def measure_on_worker(experiment: bytes, args: list[str], run_id: str) -> tuple[bytes, str]:
+    """Measure a cell under a machine-wide lock. Return the results archive and the log tail if resources leaked.
+
+    After a failed build of the node's image, the further tasks of that run fail at once on this machine.
+    """
+    failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
     with (
         tempfile.TemporaryDirectory(prefix="lab-cell-") as name,
         FileLock(Path(tempfile.gettempdir()) / "lab-cell.lock"),
     ):
+        if details := _read_json(failed_build).get(run_id):
+            raise WorkerError(details["cause"], details)
         folder = Path(name)
         _unpack(experiment, folder)
         # Delete the node if the worker is killed.
         argv = ["setpriv", "--pdeathsig", "TERM", sys.executable, "-m", "lab", "run", name, *args]
         argv += ["--provider", "local", "--results", f"{name}/results", "--counted-elsewhere"]
-        result = subprocess.run(argv, capture_output=True, text=True, check=False)
+        failure_file = folder / "failure.json"
+        env = os.environ | {FAILURE_FILE: str(failure_file)}
+        result = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)
         log_tail = result.stderr.strip()[-1000:]
         if result.returncode in (NodeError.exit_code, EXIT_BUG) or not (folder / "results").exists():
-            raise NodeError(f"`lab run` exited with status {result.returncode}: {log_tail}")
+            details = _read_json(failure_file)
+            if details.get("is_build"):
+                write_atomically(failed_build, json.dumps({run_id: details}))
+            raise WorkerError(f"`lab run` exited with status {result.returncode}: {log_tail}", details)
         left_behind = log_tail if result.returncode == CleanupError.exit_code else ""
         return _pack(folder / "results", "."), left_behind
+
+
+def tell_worker(failures: Sequence[CellFailure]) -> None:
+    """If a Dask worker has started this `lab run`, write down for it why its cell failed."""
+    file = os.environ.get(FAILURE_FILE)
+    if not file or not failures:
+        return
+    first = failures[0]
+    details = {"cause": first.cause, "anonymous_cause": first.anonymous_cause, "is_build": first.is_build}
+    write_atomically(Path(file), json.dumps(details))
+
+
+def _read_json(file: Path) -> JSON:
+    """Return the object in a file, which is empty if the file is missing."""
+    return dict(json.loads(file.read_text())) if file.exists() else {}
 
 
 def _pack(folder: Path, *names: str) -> bytes:

@@ -11,6 +11,7 @@ from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
 from lab.runner import bug_report, busy_machine, dask_workers
 from lab.runner.estimate import estimate_duration
+from lab.runner.failures import OnFailure, ignore_failure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.prebuild import build_missing
@@ -20,10 +21,17 @@ from lab.runner.validation import prepare_images
 from lab.stages.common.other_work.quiet import WaitBudget
 
 
-def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | None = None) -> int:
+def run_plan(
+    plan: Plan,
+    lab: Lab,
+    on_kept: Callable[[str], None],
+    dask: str | None = None,
+    on_failure: OnFailure = ignore_failure,
+) -> int:
     """Run a plan; the exit code covers the nodes, not the verdicts.
 
-    ``on_kept`` receives the instructions for each node that is kept, even if the run ends with an exception.
+    ``on_kept`` receives the instructions for each node that is kept, and ``on_failure`` the error of each cell that
+    has one, even if the run ends with an exception.
     """
     if not plan.cells:
         return EXIT_OK
@@ -35,15 +43,15 @@ def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | N
     try:
         with interrupt_on_signal():
             if dask:
-                return dask_workers.run_on_dask(dask, plan, lab)
-            return run_batches(plan, lab, on_kept)
+                return dask_workers.run_on_dask(dask, plan, lab, on_failure)
+            return run_batches(plan, lab, on_kept, on_failure)
     finally:
         logs = bug_report.locate_folder(plan, lab)
         if logs.exists():
             lab.display.end_with(bug_report.describe_folder(logs))
 
 
-def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
+def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure: OnFailure = ignore_failure) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
     prepare_images(plan, lab)
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
@@ -60,7 +68,7 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
             stage_names = ", ".join(stage.name for stage in batch.stages)
             # The plan has named the stages of a single batch.
             lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
-            exits += run_in_parallel(batch, lab, on_kept)
+            exits += run_in_parallel(batch, lab, on_kept, on_failure)
             if any(result.refusal for result in exits):
                 break
     return _combine_exits(exits, lab)

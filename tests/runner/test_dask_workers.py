@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import io
+import os
+import pickle
 import subprocess
 import tarfile
 import tempfile
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 from filelock import FileLock, Timeout
@@ -18,6 +20,7 @@ from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environme
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
 from lab.runner import dask_workers
+from lab.runner.failures import CellFailure
 from tests.helpers.captures import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
@@ -80,13 +83,14 @@ def worker(tmp_path, monkeypatch):
     """Return a function that measures on a worker, where ``run`` replaces `lab run` and returns its exit code."""
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
 
-    def measure(run):
+    def measure(run, run_id="run"):
         def start(argv, **options):
             Path(argv[argv.index("--results") + 1]).mkdir()
-            return subprocess.CompletedProcess(argv, run(argv), stderr="the last lines")
+            with patch.dict(os.environ, options["env"]):
+                return subprocess.CompletedProcess(argv, run(argv), stderr="the last lines")
 
         monkeypatch.setattr(subprocess, "run", start)
-        return dask_workers.measure_on_worker(dask_workers._pack(tmp_path), [])
+        return dask_workers.measure_on_worker(dask_workers._pack(tmp_path), [], run_id)
 
     return measure
 
@@ -110,11 +114,57 @@ def test_a_failed_node_fails_the_task_of_a_worker(worker):
         worker(lambda argv: EXIT_NODE)
 
 
+def receive_error(error):
+    """Return the failures and the error messages for a task that has raised an error on a worker."""
+    task = Mock(status="error", exception=lambda: pickle.loads(pickle.dumps(error)))
+    errors = []
+    failures = []
+    lab = Mock(display=Mock(report_error=errors.append))
+    assert dask_workers._receive_results(task, CELL, Mock(), lab, failures.append) == EXIT_NODE
+    return failures, errors
+
+
+def test_the_cause_of_a_failure_on_a_worker_reaches_the_ending(worker):
+    failure = CellFailure(cell=CELL, cause="v1-37-1-0a1b2c did not boot", anonymous_cause="NODE did not boot")
+
+    def run(argv):
+        dask_workers.tell_worker([failure])
+        return EXIT_NODE
+
+    with pytest.raises(NodeError) as raised:
+        worker(run)
+
+    failures, errors = receive_error(raised.value)
+    assert failures == [failure]
+    assert errors[0].endswith("the last lines")
+
+
+def test_a_worker_does_not_repeat_a_failed_build_within_a_run(worker):
+    failure = CellFailure(cell=CELL, cause="mmdebstrap failed", is_build=True)
+    starts = []
+
+    def run(argv):
+        starts.append(argv)
+        dask_workers.tell_worker([failure])
+        return EXIT_NODE
+
+    for run_id in ("first", "first", "second"):
+        with pytest.raises(NodeError) as raised:
+            worker(run, run_id)
+        assert receive_error(raised.value) == ([failure], [])
+    assert len(starts) == 2
+
+
 def test_a_node_that_a_worker_left_behind_is_reported(worker, tmp_path):
     result = worker(lambda argv: EXIT_LEFT_BEHIND)
     task = Mock(status="finished", result=lambda: result)
     errors = []
+    failures = []
     lab = Mock(store=Store(tmp_path / "here"), display=Mock(report_error=errors.append))
 
-    assert dask_workers._receive_results(task, CELL, Mock(run_id="run", stages=()), lab) == EXIT_LEFT_BEHIND
+    assert (
+        dask_workers._receive_results(task, CELL, Mock(run_id="run", stages=()), lab, failures.append)
+        == EXIT_LEFT_BEHIND
+    )
+    assert [failure.cell for failure in failures] == [CELL]
     assert errors[0].endswith("left behind on the worker: the last lines")

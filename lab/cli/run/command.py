@@ -12,7 +12,7 @@ from lab.cli import installed
 from lab.cli.options.run import Flags, take_flags
 from lab.cli.run.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.setup import set_verbose
-from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes
+from lab.core.model import EXIT_OK, Interrupted, LabError, UsageError, combine_exit_codes, mask_secrets
 from lab.core.signals import answer_signals
 from lab.terminal import console
 from lab.terminal.console import is_verbose
@@ -53,7 +53,10 @@ def plan(flags: Flags) -> int:
 
 def _execute(flags: Flags) -> int:
     from lab.cli.run.report import RunReport, write_junit
+    from lab.runner.dask_workers import tell_worker
     from lab.runner.estimate import check_cost, estimate_cost
+    from lab.runner.failures import CellFailure
+    from lab.runner.prebuild import NodeBuildError
     from lab.runner.run import run_plan
     from lab.runner.schedule import assess_plan, drop_measured, list_reusable
     from lab.runner.validation import explain_uncommitted, require_releases, validate_settings
@@ -92,16 +95,22 @@ def _execute(flags: Flags) -> int:
     # If the run ends abruptly, the report of an earlier one must not pass for its result.
     write_junit([], requested, flags.junit)
     kept: list[str] = []
+    failures: list[CellFailure] = []
     with console.closing_lines(kept, to_stderr=flags.as_json):
         try:
-            code = run_plan(pending, replace(lab, announces_results=True), kept.append, flags.dask)
+            code = run_plan(pending, replace(lab, announces_results=True), kept.append, flags.dask, failures.append)
         except UsageError:
             # The same arguments would fail again.
             raise
         except (Interrupted, LabError, OSError) as error:
             with answer_signals(console.note, "the run has already stopped"):
-                return report.show_early_end(error, reused)
-        return combine_exit_codes([code, report.show(reused)])
+                code = replace(report, failures=failures).show_early_end(error, reused)
+                is_build = isinstance(error, NodeBuildError)
+                cause = mask_secrets(str(error))
+                tell_worker([CellFailure(cell=cell, cause=cause, is_build=is_build) for cell in pending.cells])
+                return code
+        tell_worker(failures)
+        return combine_exit_codes([code, replace(report, failures=failures).show(reused)])
 
 
 def _show_plan(lines: Sequence[str], plan: Plan, lab: Lab, flags: Flags) -> None:

@@ -9,12 +9,14 @@ from dataclasses import dataclass, replace
 
 from lab.cli.options.run import Flags
 from lab.cli.run_again import format_run
+from lab.core.formatting import group_pairs
 from lab.core.model import Cell, LabError, ParseError
 from lab.observe.starvation import Waits
 from lab.report.omissions import describe_stages
 from lab.results.reading import Reading
 from lab.results.store import Attempt
 from lab.results.tables import group_attempts
+from lab.runner.failures import CellFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import assess_plan, list_reusable
@@ -22,6 +24,8 @@ from lab.runner.schedule import assess_plan, list_reusable
 CONTINUE = "continue the run."
 CORRECT = "correct the experiment. The same files would give the same result."
 REPAIR = "remove the cause above, and measure what is missing."
+LAST_LINES = 4
+"""How much the ending repeats of a log that an error quotes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +36,7 @@ class RunEnding:
     lab: Lab
     flags: Flags
     readings: Sequence[Reading]
+    failures: Sequence[CellFailure] = ()
 
     def describe_progress(self) -> list[str]:
         """Return lines about what is stored and what is not."""
@@ -40,10 +45,42 @@ class RunEnding:
         lines = describe_stages("Stored for", in_order) or ["Nothing was measured."]
         return lines + describe_stages("Not measured on", list_unmeasured(self.readings, self.plan))
 
-    def describe_failures(self) -> list[str]:
+    def describe_failed_stages(self) -> list[str]:
         """Return the causes of the failed stages, for an ending without a table."""
         failed = [reading for reading in self.readings if reading.problem]
-        return [f"The stage {reading.stage} failed on {reading.cell.label}: {reading.problem}" for reading in failed]
+        by_cause = group_pairs(((reading.stage, reading.problem), reading.cell.label) for reading in failed)
+        return [
+            f"The stage {stage} failed on {', '.join(labels)}: {cause}" for (stage, cause), labels in by_cause.items()
+        ]
+
+    def describe_failed_cells(self, shown_cause: str = "") -> list[str]:
+        """Return an entry for each error that ended cells, unless the ending has it already.
+
+        That is so for ``shown_cause``, and for an error that a stage has stored as its own problem.
+        """
+        stored = {(reading.cell, reading.problem) for reading in self.readings}
+        failures = [
+            failure
+            for failure in self._list_failures()
+            if failure.cause != shown_cause and (failure.cell, failure.cause) not in stored
+        ]
+        by_cause = group_pairs((_shorten(failure, is_anonymous=True), failure) for failure in failures)
+        lines = []
+        for anonymous_cause, equal in by_cause.items():
+            causes = {_shorten(failure, is_anonymous=False) for failure in equal}
+            cause = causes.pop() if len(causes) == 1 else anonymous_cause
+            labels = dict.fromkeys(failure.cell.label for failure in equal)
+            lines.append(f"The run failed on {', '.join(labels)}: {cause}")
+        return lines
+
+    def _list_failures(self) -> list[CellFailure]:
+        """Return the failures in the order of the plan. One that stopped the run also cost the cells that waited."""
+        failures = list(self.failures)
+        if stop := next((failure for failure in failures if failure.stops_run), None):
+            unfinished = {cell for cell, _ in list_unmeasured(self.readings, self.plan)}
+            waiting = unfinished - {failure.cell for failure in failures}
+            failures += [replace(stop, cell=cell) for cell in waiting]
+        return sorted(failures, key=lambda failure: self.plan.cells.index(failure.cell))
 
     def advise(self, advice: str) -> list[str]:
         """Return the lines with the user's command, as it continues the run. A complete run has none."""
@@ -89,6 +126,15 @@ def list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell,
     stored = {(attempt.cell, attempt.stage) for attempt in attempts}
     planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
     return [place for place in planned if place not in stored]
+
+
+def _shorten(failure: CellFailure, *, is_anonymous: bool) -> str:
+    """Return the first and the last lines of a cause. The run has printed all of it, unless it is that of a build."""
+    cause = failure.anonymous_cause if is_anonymous and failure.anonymous_cause else failure.cause
+    first, *rest = cause.strip().split("\n")
+    if len(rest) > LAST_LINES + 1 and not failure.is_build:
+        rest = ["…", *rest[-LAST_LINES:]]
+    return "\n  ".join([first, *rest])
 
 
 def _was_starved_beside_others(reading: Reading) -> bool:

@@ -33,6 +33,7 @@ from lab.results.identity.stored import identify
 from lab.results.reading import Reading
 from lab.results.store import Attempt, Store
 from lab.results.tables import group_attempts
+from lab.runner.failures import CellFailure
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
@@ -52,6 +53,7 @@ class RunReport:
     plan: Plan
     lab: Lab
     flags: Flags
+    failures: Sequence[CellFailure] = ()
 
     def show(self, reused: Sequence[Attempt]) -> int:
         """Print the results and write the summary. Return the exit code of this run's verdicts."""
@@ -79,12 +81,13 @@ class RunReport:
         if not advice and not self.flags.quick:
             command = run_again.format_command(["summary", *self._list_location_arguments()])
             advice = ["Next: all stages are stored, so write the summary.", command]
-        console.note("\n".join([*ending.describe_failures(), *ending.describe_progress(), *advice]))
+        causes = ending.describe_failed_stages() + ending.describe_failed_cells(shown_cause=str(error))
+        console.note("\n".join([*causes, *ending.describe_progress(), *advice]))
         return code
 
     def build_ending(self, readings: Sequence[Reading]) -> RunEnding:
         """Return the ending of this run, if it has stored or reused these attempts."""
-        return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings)
+        return RunEnding(plan=self.plan, lab=self.lab, flags=self.flags, readings=readings, failures=self.failures)
 
     def _say(self, text: str) -> None:
         if self.flags.as_json:
@@ -166,9 +169,10 @@ class RunReport:
                 self._show_analysis(analysis, news, readings)
             self._say(closing.format_totals(analysis))
         if self.flags.as_json:
-            self._show_lines(ending.describe_failures())
+            self._show_lines(ending.describe_failed_stages())
         else:
             closing.show_further_kinds(analyses, stored)
+        self._show_lines(ending.describe_failed_cells())
         if list_unmeasured(readings, self.plan) or len(reused) == len(readings):
             self._show_lines(ending.describe_progress())
         if reused:
