@@ -109,6 +109,21 @@ class TransportError(NodeFault):
     """The connection to a node failed. The command may or may not have run."""
 
 
+class LoginRefused(TransportError):
+    """The SSH server answered, and accepted none of the keys."""
+
+
+class ConnectionLost(TransportError):
+    """The lab has given up reconnecting. ``outcome`` is a clause such as "had not returned after 5 minutes"."""
+
+    def __init__(self, outcome: str, advice: str = "", *, phase: str = "") -> None:
+        when = f" during {phase}" if phase else ""
+        message = f"the connection to the node was lost{when}, and {outcome}"
+        super().__init__(f"{message}. {advice}" if advice else message)
+        self.outcome = outcome
+        self.advice = advice
+
+
 class CommandError(NodeError):
     """A command exited with an unexpected status."""
 

@@ -32,6 +32,7 @@ class _Grace:
     """``end_s`` is on the monotonic clock, and infinite unless a signal has interrupted this process."""
 
     end_s: float = math.inf
+    has_received_signal: bool = False
 
 
 _grace = _Grace()
@@ -40,6 +41,15 @@ _grace = _Grace()
 def compute_grace_s() -> float:
     """Return the seconds that are left of the grace period: 0 if it is over, and infinity if none has begun."""
     return max(0.0, _grace.end_s - time.monotonic())
+
+
+def has_received_signal() -> bool:
+    """Return whether the user has asked this process to stop, even if a cleanup has ignored that."""
+    return _grace.has_received_signal
+
+
+def _note_signal(_number: int, _frame: FrameType | None) -> None:
+    _grace.has_received_signal = True
 
 
 def extend_grace(seconds: float) -> None:
@@ -51,8 +61,9 @@ def extend_grace(seconds: float) -> None:
 def interrupt_on_signal() -> Iterator[None]:
     """Raise Interrupted on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones."""
 
-    def stop(number: int, _frame: FrameType | None) -> None:
+    def stop(number: int, frame: FrameType | None) -> None:
         ignore_signals()
+        _note_signal(number, frame)
         _grace.end_s = time.monotonic() + GRACE_S
         raise Interrupted(f"stopped by {signal.Signals(number).name}")
 
@@ -63,6 +74,7 @@ def interrupt_on_signal() -> Iterator[None]:
         yield
     finally:
         _grace.end_s = math.inf
+        _grace.has_received_signal = False
         for number, handler in previous.items():
             signal.signal(number, handler)
 
@@ -88,7 +100,7 @@ def wait_for_result(future: Future[T]) -> T:
 def ignore_signals() -> None:
     """Ignore SIGINT, SIGTERM and SIGHUP from now on, so that they cannot abort a cleanup."""
     for number in _list_handled():
-        signal.signal(number, lambda *_: None)
+        signal.signal(number, _note_signal)
 
 
 def _list_handled() -> list[signal.Signals]:
@@ -126,7 +138,8 @@ def uninterrupted(progress: Callable[[str], None]) -> Iterator[None]:
 def answer_signals(progress: Callable[[str], None], reason: str) -> Iterator[None]:
     """During the block, SIGINT, SIGTERM and SIGHUP only print the reason, and a failure to print it is ignored."""
 
-    def notify(number: int, _frame: FrameType | None) -> None:
+    def notify(number: int, frame: FrameType | None) -> None:
+        _note_signal(number, frame)
         # An exception here would be raised inside the cleanup. rich turns a broken pipe into SystemExit.
         with suppress(BaseException):
             progress(f"{signal.Signals(number).name}: {reason}")

@@ -33,7 +33,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Command:
-    """A command. ``repeatable`` allows a retry after a lost connection; ``check`` makes a non-zero exit an error."""
+    """A command. ``repeatable`` means that it may run twice; ``check`` makes a non-zero exit an error."""
 
     argv: tuple[str, ...]
     stdin: str | bytes = ""
@@ -74,20 +74,40 @@ class Host(Protocol):
         """Run a command to completion. Raise CommandError, WaitTimeout or TransportError on failure."""
 
 
+@dataclass(slots=True)
+class _Outages:
+    """How long this process has been without the connection to its node. A process has at most one remote node."""
+
+    total_s: float = 0.0
+
+
+_outages = _Outages()
+
+
+def discount_outage(seconds: float) -> None:
+    """Postpone every deadline of this process by the time in which its node could not be reached."""
+    _outages.total_s += seconds
+
+
+def read_connected_s() -> float:
+    """Return the time on a clock that stands still while the connection to the node is lost."""
+    return time.monotonic() - _outages.total_s
+
+
 @dataclass(frozen=True, slots=True)
 class Deadline:
-    """A point in time that is passed down, so that nested waits cannot add up."""
+    """A point in time that is passed down, so that nested waits cannot add up. An outage postpones it."""
 
     at_s: float
 
     @classmethod
     def after(cls, seconds: float) -> Deadline:
         """Return the deadline ``seconds`` from now."""
-        return cls(time.monotonic() + seconds)
+        return cls(read_connected_s() + seconds)
 
     def remaining_s(self) -> float:
         """Return the remaining seconds, or 0 if the deadline has passed."""
-        return max(0.0, self.at_s - time.monotonic())
+        return max(0.0, self.at_s - read_connected_s())
 
 
 def wait_until(

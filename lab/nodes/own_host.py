@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import shutil
 import socket
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -13,12 +14,13 @@ from pathlib import Path
 from typing import Annotated
 
 from lab.core.formatting import MIB
-from lab.core.model import CleanupError, NodeError, ProviderRefusal, TransportError, UsageError
-from lab.core.signals import uninterrupted
+from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, TransportError, UsageError
+from lab.core.signals import has_received_signal, uninterrupted
 from lab.nodes import disk, folders, ssh_config
 from lab.nodes.contract import MachineSize, Node, NodeOptions
 from lab.nodes.host import Command
 from lab.nodes.preflight import Check
+from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import UPLOAD_S, Address, SshHost
 
 KUBERNETES_PATHS = (
@@ -113,7 +115,7 @@ class OwnHostProvider(folders.FolderProvider):
             f"{self._options.host} will be modified: Kubernetes is installed, then removed after the run; "
             "use a machine that you can reinstall"
         )
-        host = _connect(address)
+        host = _connect(address, RemoteHost)
         _require_no_kubernetes(host)
         facts = _read_facts(host)
         upload = partial(host.put, files, mode=0o755, timeout_s=UPLOAD_S)
@@ -122,28 +124,26 @@ class OwnHostProvider(folders.FolderProvider):
             try:
                 yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts, set_up=upload)
             finally:
-                with uninterrupted(self._progress):
-                    host.close()
+                with uninterrupted(self._progress), closing(host):
                     if keep():
                         folders.keep(folder, expires_s)
                     else:
-                        _uninstall(folder)
+                        # After Ctrl-C, nothing may wait for the run's connection to return.
+                        _uninstall(folder, None if has_received_signal() else host)
 
     def delete_node(self, node_id: str) -> None:
         """Uninstall Kubernetes from the host."""
         _uninstall(folders.find(self._folders, node_id))
 
 
-def _connect(address: Address) -> SshHost:
-    host = SshHost(address, address.host, become=address.user != "root")
+def _connect(address: Address, kind: type[SshHost] = SshHost) -> SshHost:
+    host = kind(address, address.host, become=address.user != "root")
     try:
         host.connect()
     except TransportError as error:
         if isinstance(error.__cause__, socket.gaierror):
             raise UsageError(f"cannot resolve {address.host}: check --host and ~/.ssh/config") from error
-        raise TransportError(
-            f"{error}; check that `ssh` logs in as {address.user} with a key, and add an encrypted key with `ssh-add`"
-        ) from error
+        raise
     if _read_output(host, "id", "-u") != "0":
         host.close()
         raise NodeError(f"{address.host}: {address.user} needs passwordless sudo; enable it, or log in as root")
@@ -208,17 +208,18 @@ def _round_to_nominal_size(usable_mib: int) -> int:
     return math.ceil(usable_mib / step) * step
 
 
-def _uninstall(folder: Path) -> None:
-    """Uninstall over a new connection, because the run's connection may have failed."""
+def _uninstall(folder: Path, host: SshHost | None = None) -> None:
+    """Uninstall over the connection of a run, or else over a new one. A failure does not hide the run's own error."""
+    cause = sys.exception()
     address = folders.load_address(folder)
+    command = Command(argv=("sh", "-s"), stdin=UNINSTALL_SCRIPT.read_text(), timeout_s=UNINSTALL_S, repeatable=True)
     try:
-        host = _connect(address)
-        script = UNINSTALL_SCRIPT.read_text()
-        host.run(Command(argv=("sh", "-s"), stdin=script, timeout_s=UNINSTALL_S, repeatable=True))
-        host.close()
+        with closing(host or _connect(address)) as connected:
+            connected.run(command)
     except (NodeError, UsageError) as error:
+        prefix = f"{cause}\n" if isinstance(cause, LabError) else ""
         raise CleanupError(
-            f"{address.host}: cleanup failed: {error}; retry with `lab down {folder.name}`. If the machine was "
+            f"{prefix}{address.host}: cleanup failed: {error}; retry with `lab down {folder.name}`. If the machine was "
             f"reinstalled, delete {folder}"
         ) from error
     shutil.rmtree(folder)

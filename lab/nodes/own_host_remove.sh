@@ -30,7 +30,7 @@ PATH=$PATH:/var/lib/rancher/k3s/data/current/bin:/var/lib/rancher/k3s/data/curre
 rm -f /run/lab-hugepages-undo
 
 rm -rf /etc/systemd/system/k3s.service /etc/rancher /var/lib/rancher /var/lib/kubelet /run/k3s /run/flannel /run/lab \
-    /var/lib/cni/networks/cbr0 /var/log/pods /var/log/containers /opt/lab
+    /run/lab-commands /var/lib/cni/networks/cbr0 /var/log/pods /var/log/containers /opt/lab
 systemctl daemon-reload
 left=$(ls -d /etc/rancher /var/lib/rancher /var/lib/kubelet /opt/lab 2>/dev/null)
 [ -z "$left" ] || { echo "could not remove: $left"; exit 1; }

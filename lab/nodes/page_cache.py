@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from lab.core.model import NodeError, TransportError
+from lab.core.model import NodeError
 from lab.nodes.host import Command, Host
 
 # The kernel drops only clean pages.
@@ -51,13 +51,9 @@ def keep_dropping(host: Host, floor_mib: int, folder: str) -> Iterator[None]:
     program = ("python3", "-S", "-c", WATCH, folder, str(floor_mib), str(GROWTH_MIB))
     start = ("systemd-run", "--quiet", "--collect", f"--unit={UNIT}", *program)
     host.run(Command(argv=start, repeatable=True, check=False))
-    is_connected = True
     try:
         yield
-    except TransportError:
-        is_connected = False
-        raise
     finally:
         # A lost connection must not replace the error of the block.
         with suppress(NodeError):
-            host.run(Command(argv=("systemctl", "stop", UNIT), repeatable=is_connected, check=False))
+            host.run(Command(argv=("systemctl", "stop", UNIT), repeatable=True, check=False))

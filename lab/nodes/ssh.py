@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.core.model import NodeError, TransportError, WaitTimeout, register_secret
+from lab.core.model import LoginRefused, NodeError, TransportError, WaitTimeout, register_secret
 from lab.core.signals import WAKE_UP_S, compute_grace_s, wait_for_result
 from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
 
@@ -37,6 +37,9 @@ UPLOAD_S = 1800.0
 """Long enough for 75 MB binaries on a slow link. The TCP timeout detects a dead link sooner."""
 SSH_RETRY_DELAYS_S = (1.0, 5.0, 15.0)
 """Delays between retries of a repeatable command after a lost connection."""
+
+Output = tuple[int, bytes, bytes]
+"""The exit status, standard output and standard error of a command."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,6 +63,12 @@ class Address:
     def known_as(self) -> str:
         """The address as written in known_hosts (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
         return self.host if self.port == 22 else f"[{self.host}]:{self.port}"
+
+    def advise_on_keys(self) -> str:
+        """Return the end of the message about a refused login. It is empty for a node with the lab's own key."""
+        if self.known_hosts is not None:
+            return ""
+        return f"; check that `ssh` logs in as {self.user} with a key, and add an encrypted key with `ssh-add`"
 
     def argv(self) -> list[str]:
         """Return the ssh command line for this address."""
@@ -129,14 +138,6 @@ def _build_client(address: Address) -> paramiko.SSHClient:
     return client
 
 
-def _open_socket(address: Address) -> socket.socket:
-    timeout_s = min(CONNECT_S, compute_grace_s())
-    sock = socket.create_connection((address.host, address.port), timeout_s)
-    if hasattr(socket, "TCP_USER_TIMEOUT"):
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
-    return sock
-
-
 def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -> None:
     keys = [str(address.identity)] if address.identity else address.other_identities
     client.connect(
@@ -153,6 +154,18 @@ def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -
         banner_timeout=CONNECT_S,
         auth_timeout=CONNECT_S,
     )
+
+
+def _has_refused_login(client: paramiko.SSHClient, seconds: float) -> bool:
+    """Return whether a login was refused. paramiko raises the same error for a reset and for a timeout."""
+    transport = client.get_transport()
+    return transport is not None and transport.is_active() and seconds < CONNECT_S
+
+
+def limit_time(command: Command, spare_s: float = 0.0) -> list[str]:
+    """Return a command line that makes the node end the command shortly after its time limit."""
+    limit_s = math.ceil(command.timeout_s + spare_s) + 5
+    return ["timeout", "-k", "5", str(limit_s), *command.argv]
 
 
 def _build_host_key_policy() -> paramiko.MissingHostKeyPolicy:
@@ -190,14 +203,15 @@ class SshHost:
         """Connect. Raise NodeError for an unknown or changed host key, and TransportError for other failures."""
         import paramiko
 
-        self.close()
+        self._disconnect()
         if self._wait_booted is not None:
             self._wait_booted()
             self._wait_booted = None
         address = self.address
         client = _build_client(address)
+        started_s = time.monotonic()
         try:
-            self._socket = _open_socket(address)
+            self._socket = self._open_socket()
             _log_in(client, address, self._socket)
             self._client = client
             self._get_transport().set_keepalive(10)
@@ -207,10 +221,20 @@ class SshHost:
                 "man-in-the-middle attack; nothing was sent"
             ) from error
         except (paramiko.SSHException, OSError, EOFError) as error:
-            raise TransportError(f"{self.name} at {address.known_as}: {type(error).__name__}: {error}") from error
+            problem = f"{self.name} at {address.known_as}: {type(error).__name__}: {error}"
+            if isinstance(error, paramiko.SSHException) and _has_refused_login(client, time.monotonic() - started_s):
+                raise LoginRefused(problem + address.advise_on_keys()) from error
+            raise TransportError(problem) from error
         finally:
             if self._client is None:
                 client.close()
+
+    def _open_socket(self) -> socket.socket:
+        timeout_s = min(CONNECT_S, compute_grace_s())
+        sock = socket.create_connection((self.address.host, self.address.port), timeout_s)
+        if hasattr(socket, "TCP_USER_TIMEOUT"):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
+        return sock
 
     def wait_ready(self, deadline: Deadline, interval_s: float) -> None:
         """Retry connecting until it succeeds or the deadline passes."""
@@ -226,9 +250,13 @@ class SshHost:
 
     def close(self) -> None:
         """Close the connection; the next command opens a new one."""
-        if self._client is not None:
-            self._client.close()
-            self._client = None
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        client = self._client
+        self._client = None
+        if client is not None:
+            client.close()
 
     def run(self, command: Command) -> Completed:
         """Run a command. A ``repeatable`` command is retried after a lost connection.
@@ -280,7 +308,7 @@ class SshHost:
         finally:
             done.set()
 
-    def _run_with_retries(self, command: Command) -> tuple[int, bytes, bytes]:
+    def _run_with_retries(self, command: Command) -> Output:
         if not command.repeatable:
             return self._run_once(command)
         for delay_s in SSH_RETRY_DELAYS_S:
@@ -293,29 +321,30 @@ class SshHost:
                 time.sleep(delay_s)
         return self._run_once(command)
 
-    def _run_once(self, command: Command) -> tuple[int, bytes, bytes]:
-        """Return exit status, stdout and stderr. A timeout closes the connection, which unblocks all reads."""
+    def _run_once(self, command: Command) -> Output:
+        return self._execute(self.open_channel(), command)
+
+    def _execute(self, channel: paramiko.Channel, command: Command, *, spare_s: float = 0.0) -> Output:
+        """Run a command in a new session. The node allows it ``spare_s`` more than the lab does."""
         import paramiko
 
-        remote_timeout_s = math.ceil(command.timeout_s) + 5
-        argv = [*self._sudo, "timeout", "-k", "5", str(remote_timeout_s), *command.argv]
+        argv = [*self._sudo, *limit_time(command, spare_s)]
         deadline = Deadline.after(command.timeout_s)
-        channel = self.open_channel()
-        timer = threading.Timer(command.timeout_s, self._get_transport().close)
-        timer.start()
         try:
-            # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
-            channel.exec_command(f"{shlex.join(argv)}; exit $?")
-            status, out, err = _exchange(channel, command.encode_stdin())
+            with _close_at(deadline, channel.get_transport()):
+                # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
+                channel.exec_command(f"{shlex.join(argv)}; exit $?")
+                status, out, err = _exchange(channel, command.encode_stdin())
         except (paramiko.SSHException, OSError, EOFError):
             status = -1
-        finally:
-            timer.cancel()
         if status >= 0:
             return status, out, err
         if deadline.remaining_s() <= 0:
-            raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
+            raise self._build_timeout(command)
         raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
+
+    def _build_timeout(self, command: Command) -> WaitTimeout:
+        return WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
 
     def open_channel(self, target: tuple[str, int] | None = None, *, is_optional: bool = False) -> paramiko.Channel:
         """Open a session, or a connection from the node to an address and port. Several threads may call this.
@@ -345,17 +374,38 @@ class SshHost:
             raise TransportError(f"{self.name}: cannot open an SSH channel: {error}") from error
 
     def _is_connected(self) -> bool:
-        transport = None if self._client is None else self._client.get_transport()
+        client = self._client
+        transport = None if client is None else client.get_transport()
         return transport is not None and transport.is_active()
 
     def _get_transport(self) -> paramiko.Transport:
-        transport = None if self._client is None else self._client.get_transport()
+        client = self._client
+        transport = None if client is None else client.get_transport()
         if transport is None:
             raise TransportError(f"{self.name}: the connection is closed")
         return transport
 
 
-def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, bytes]:
+@contextlib.contextmanager
+def _close_at(deadline: Deadline, transport: paramiko.Transport) -> Iterator[None]:
+    """Close the connection if the block outlasts the deadline. That unblocks all reads."""
+    done = threading.Event()
+
+    def watch() -> None:
+        # An outage moves the deadline.
+        while remaining_s := deadline.remaining_s():
+            if done.wait(remaining_s):
+                return
+        transport.close()
+
+    try:
+        threading.Thread(target=watch, daemon=True).start()
+        yield
+    finally:
+        done.set()
+
+
+def _exchange(channel: paramiko.Channel, stdin: bytes) -> Output:
     """Send stdin and return exit status, stdout and stderr. Both streams are read concurrently to avoid a deadlock.
 
     Uses threads because select() on a channel can hang: paramiko 5.1 loses wake-ups when both streams are busy.

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from lab.core.model import NodeError, TransportError
+from lab.core.model import NodeError
 from lab.nodes.ssh import SshHost
 
 if TYPE_CHECKING:
@@ -59,8 +59,9 @@ class Stream:
         channel = self._host.open_channel(is_optional=is_optional)
         try:
             channel.exec_command(self._command)
-        except (paramiko.SSHException, OSError, EOFError) as error:
-            raise TransportError(f"{self._host.name}: connection lost while starting: {self._command}") from error
+        except (paramiko.SSHException, OSError, EOFError):
+            # The next read restarts it, as after any other loss.
+            _close(channel)
         return channel
 
     def _begin_restart(self, ended: paramiko.Channel) -> None:

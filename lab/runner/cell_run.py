@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from dataclasses import asdict
 
 from lab.core.model import Cell
 from lab.kubernetes.contract import Cluster
+from lab.nodes.host import read_connected_s
 from lab.runner.bug_report import BugReport
 from lab.runner.confinement import Confinement
 from lab.runner.estimate import describe_conditions, estimate_phases
@@ -30,13 +30,17 @@ class CellRun:
         self.cluster: Cluster | None = None
         """None until Kubernetes is installed."""
         self.confinement = Confinement(lab.provider.engine(), lab.experiment.node.cpus)
+        self.phase = "install"
+        """The name of the current stage, or "install" before the first one."""
         self.is_kept = False
         self.has_aborted = False
         """Whether an error ended the cell, so that its cluster may not work."""
         self.applied: dict[tuple[str, str], set[str]] = {}
         self.admissions: dict[str, str] = {}
         self._durations_s: dict[str, float] = {}
-        self._phase_start_s = time.monotonic()
+        self._phase_start_s = read_connected_s()
+        self._status = ""
+        self._is_reconnecting = False
 
     def get_cluster(self) -> Cluster:
         """Return the cluster, for the steps that follow the installation."""
@@ -65,11 +69,21 @@ class CellRun:
         """Show the current activity; ``done`` is the completed fraction of the phase."""
         unfinished_s = sum(seconds for name, seconds in self.expected_s.items() if name not in self._durations_s)
         remaining_s = unfinished_s - done * self.expected_s[phase]
-        self.lab.display.update(self.cell.label, status, remaining_s, is_announced=is_announced)
+        self.phase = phase
+        self._status = status
+        self.lab.display.update(self.cell.label, self._format_status(), remaining_s, is_announced=is_announced)
+
+    def show_reconnecting(self, is_reconnecting: bool) -> None:
+        """Add to the current activity that the connection is lost, or remove that again. Any thread may call this."""
+        self._is_reconnecting = is_reconnecting
+        self.lab.display.update(self.cell.label, self._format_status())
+
+    def _format_status(self) -> str:
+        return f"reconnecting ({self._status})" if self._is_reconnecting else self._status
 
     def end_phase(self, phase: str, lost_s: float = 0.0) -> None:
         """Record the duration of the phase that just ended. The next run need not lose time to other work again."""
-        now_s = time.monotonic()
+        now_s = read_connected_s()
         self._durations_s[phase] = round(max(0.0, now_s - self._phase_start_s - lost_s), 1)
         self._phase_start_s = now_s
 

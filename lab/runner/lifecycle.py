@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.core.files import explain_os_error
-from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError, WaitTimeout
+from lab.core.model import Cell, ConnectionLost, DiskFull, LabError, NodeError, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import ignore_signals, uninterrupted
 from lab.experiment import upgrade_path
 from lab.kubernetes.contract import Cluster
@@ -17,6 +17,7 @@ from lab.kubernetes.upstream.program import start_program
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
+from lab.nodes.remote.host import RemoteHost
 from lab.runner import busy_machine, keeping
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
@@ -39,7 +40,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
     run = CellRun(cell, stages, plan, lab)
     with _create_and_delete_node(run) as node:
         try:
-            with _save_logs_on_failure(node, run), _confine(node, run):
+            with _save_logs_on_failure(node, run), _report_outages(node, run), _confine(node, run):
                 _finish_boot(node, run)
                 _install_kubernetes(node, run)
                 _start_services(node, run)
@@ -145,6 +146,18 @@ def _save_bug_report(node: Node, run: CellRun) -> None:
         run.bug_report.save(node, run.cluster)
     except OSError as error:
         run.log(f"warning: the logs of the failure could not be saved: {explain_os_error(error)}")
+
+
+@contextmanager
+def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
+    """Show in the progress line when the lab reconnects. If it gives up, name the stage in the error."""
+    if isinstance(node.host, RemoteHost):
+        node.host.on_reconnecting = run.show_reconnecting
+    try:
+        yield
+    except ConnectionLost as error:
+        phase = "the installation" if run.phase == "install" else f"the {run.phase} stage"
+        raise ConnectionLost(error.outcome, error.advice, phase=phase) from error
 
 
 @contextmanager

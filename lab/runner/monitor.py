@@ -12,6 +12,7 @@ from lab.core.model import NodeFault
 from lab.core.signals import repeat_in_thread
 from lab.experiment.model import Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import SshHost
 from lab.nodes.streams import Stream
 from lab.observe.starvation import LOAD_FILE
@@ -53,7 +54,7 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
         every_sample.append(stack.enter_context(_record_load(stage, context)))
         every_sample.append(lambda: confinement.release_if_short(context.load))
         if stage.measures_time:
-            every_tick.append(stack.enter_context(_record_pauses(context)))
+            every_tick.append(stack.enter_context(_record_pauses(stage, context)))
         if explain_hang := _choose_hang_check(context):
             every_sample.append(stack.enter_context(_detect_hangs(explain_hang)))
         stack.enter_context(_repeat(every_tick, every_sample, context))
@@ -109,9 +110,11 @@ def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
 
 
 @contextmanager
-def _record_pauses(context: StageContext) -> Iterator[Check]:
+def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
     """Make a pause during the block the attempt's first problem, because it may have caused the other failures."""
-    detector = PauseDetector(context.cluster)
+    host = context.host
+    outages_s = host.outages_s if stage.needs_connection and isinstance(host, RemoteHost) else []
+    detector = PauseDetector(context.cluster, outages_s)
     try:
         try:
             yield detector.sample

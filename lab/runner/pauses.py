@@ -28,9 +28,12 @@ class Pause:
 
 
 class PauseDetector:
-    """Finds pauses between consecutive samples of the clocks and of the node's processes."""
+    """Finds pauses between consecutive samples of the clocks and of the node's processes.
 
-    def __init__(self, cluster: Cluster) -> None:
+    ``outages_s`` is the growing list of the outages of the SSH connection, if those count as pauses.
+    """
+
+    def __init__(self, cluster: Cluster, outages_s: Sequence[float] = ()) -> None:
         self.pauses: list[Pause] = []
         self._cluster = cluster
         self._node_start_s = cluster.read_clock_s()
@@ -39,11 +42,15 @@ class PauseDetector:
         self._wall_s = time.time()
         self._start_wall_s = self._wall_s
         self._stopped_s = 0.0
+        self._outages_s = outages_s
+        self._earlier_outages = len(outages_s)
 
     def finish(self) -> None:
         """Take the last sample. After a pause, the stage can end before the monitor wakes up."""
         self.sample()
         self._add("a process of the node was stopped", self._stopped_s)
+        for outage_s in self._outages_s[self._earlier_outages :]:
+            self._add("the connection to the node was lost", outage_s)
 
     def sample(self) -> None:
         """Account for the time since the previous sample."""

@@ -1,10 +1,10 @@
-"""After Ctrl-C, no command waits for a silent node. The SSH server is behind a relay that can stop forwarding."""
+"""After Ctrl-C, no command waits for a silent node. The SSH server is behind a link that can stop forwarding."""
 
 import signal
 import socket
 import threading
 import time
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from types import SimpleNamespace
 
 import pytest
@@ -17,55 +17,26 @@ from lab.kubernetes.health.logs import collect_logs
 from lab.nodes import page_cache
 from lab.nodes.host import Command
 from lab.nodes.ssh import SshHost, known_address
+from tests.helpers.link import linking
 from tests.nodes.sshd import Answer
 
 PROMPT_S = 15
 """Far above the grace period, for a busy machine, and below a single timeout of a connection."""
 
 
-@contextmanager
-def relaying(port, silent):
-    """Yield the port of a relay. Once it is silent it reads nothing more, like a firewall that drops packets."""
-
-    def copy(source, target):
-        with suppress(OSError):
-            while (data := source.recv(65536)) and not silent.is_set():
-                target.sendall(data)
-            if not silent.is_set():
-                target.shutdown(socket.SHUT_WR)
-
-    def accept():
-        with suppress(OSError):
-            while True:
-                near = sockets.enter_context(listener.accept()[0])
-                far = sockets.enter_context(socket.create_connection(("127.0.0.1", port)))
-                for pair in ((near, far), (far, near)):
-                    threading.Thread(target=copy, args=pair, daemon=True).start()
-
-    with ExitStack() as sockets, socket.create_server(("127.0.0.1", 0)) as listener:
-        acceptor = threading.Thread(target=accept, daemon=True)
-        acceptor.start()
-        try:
-            yield listener.getsockname()[1]
-        finally:
-            # Closing alone does not end a call of accept(), and the sockets of a late connection would stay open.
-            listener.shutdown(socket.SHUT_RDWR)
-            acceptor.join()
+@pytest.fixture
+def link(sshd):
+    with linking(sshd.port) as opened:
+        yield opened
 
 
 @pytest.fixture
-def silent():
-    return threading.Event()
-
-
-@pytest.fixture
-def host(sshd, silent, tmp_path):
+def host(sshd, link, tmp_path):
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     sshd.answers["sleep"] = Answer(fault="hang")
-    with relaying(sshd.port, silent) as port:
-        host = SshHost(known_address(tmp_path, "127.0.0.1", port, sshd.login, sshd.host_key), "droplet")
-        yield host
-        host.close()
+    host = SshHost(known_address(tmp_path, "127.0.0.1", link.port, sshd.login, sshd.host_key), "droplet")
+    yield host
+    host.close()
     signal.signal(signal.SIGINT, previous)
 
 
@@ -87,14 +58,14 @@ def test_the_grace_period_leaves_time_to_begin_the_deletion_within_five_seconds(
 
 @pytest.mark.matrix
 @pytest.mark.parametrize("is_connected", [True, False])
-def test_all_cleanup_commands_share_one_grace_period(host, silent, tmp_path, is_connected):
+def test_all_cleanup_commands_share_one_grace_period(host, link, tmp_path, is_connected):
     cluster = SimpleNamespace(kubectl=Kubectl(host=host, argv=("kubectl",), kubeconfig=""))
     with expect_prompt_interruption():
         try:
             with page_cache.keep_dropping(host, 2304, "/opt/lab"):
                 if not is_connected:
                     host.close()
-                silent.set()
+                link.fall_silent()
                 press_ctrl_c_soon()
                 host.run(Command(argv=("sleep", "25"), repeatable=True))
         finally:
@@ -102,13 +73,13 @@ def test_all_cleanup_commands_share_one_grace_period(host, silent, tmp_path, is_
     assert "interrupted" in logs["pods.json"]
 
 
-def test_an_upload_that_fills_the_socket_is_interrupted(host, silent, monkeypatch):
+def test_an_upload_that_fills_the_socket_is_interrupted(host, link, monkeypatch):
     open_channel = host.open_channel
 
     def open_and_fall_silent():
         channel = open_channel()
         exec_command = channel.exec_command
-        channel.exec_command = lambda line: (exec_command(line), silent.set(), press_ctrl_c_soon())
+        channel.exec_command = lambda line: (exec_command(line), link.fall_silent(), press_ctrl_c_soon())
         # Loopback's own buffer would hold the whole window of the channel.
         channel.get_transport().sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
         return channel
@@ -135,10 +106,3 @@ def test_a_hand_over_or_an_uninstallation_outlasts_the_grace_period(host, monkey
         with uninterrupted(print):
             host.run(Command(argv=("true",)))
     host.run(Command(argv=("true",)))
-
-
-def test_the_watcher_is_not_stopped_repeatedly_after_a_lost_connection(host, sshd):
-    sshd.answers["systemctl"] = Answer(fault="drop")
-    with pytest.raises(TransportError, match="the cause"), page_cache.keep_dropping(host, 2304, "/opt/lab"):
-        raise TransportError("the cause")
-    assert [received.program for received in sshd.received] == ["systemd-run", "systemctl"]

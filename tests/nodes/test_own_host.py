@@ -126,7 +126,7 @@ def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeyp
     host = Mock()
     progress = Mock()
     host.run.return_value.stdout = ""
-    monkeypatch.setattr(own_host, "_connect", lambda _: host)
+    monkeypatch.setattr(own_host, "_connect", lambda *_: host)
     monkeypatch.setattr(own_host, "_read_facts", lambda _: {})
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), progress)
     with interrupt_on_signal(), open_node(provider):

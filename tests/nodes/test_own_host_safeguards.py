@@ -6,9 +6,11 @@ import time
 
 import pytest
 
-from lab.core.model import CleanupError, LabError, ProviderRefusal, UsageError
+from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError
 from lab.nodes import own_host
+from lab.nodes.host import find_free_ports
 from lab.nodes.own_host import HostOptions, OwnHostProvider
+from lab.nodes.ssh import KeyPair
 from tests.nodes.sshd import Answer
 
 HEALTHY = {
@@ -92,6 +94,20 @@ def test_a_failed_cleanup_is_reported_and_can_be_repeated(provider, sshd):
     with pytest.raises(CleanupError, match=r"could not remove.*lab down mine-"), open_node(provider):
         pass
     assert [record.is_left_over for record in provider.list_nodes()] == [True]
+
+
+def test_a_failed_cleanup_does_not_hide_the_error_of_the_run(provider, sshd):
+    sshd.answers["sh"] = Answer(status=1)
+    with pytest.raises(CleanupError, match=r"^the cause\n.*cleanup failed"), open_node(provider):
+        raise NodeError("the cause")
+
+
+def test_only_a_refused_login_gets_advice_on_keys(provider, sshd, tmp_path):
+    sshd.login = KeyPair.make()
+    assert "ssh-add" in provider.checks()[0].fix
+    (port,) = find_free_ports(1)
+    unreachable = OwnHostProvider(tmp_path, None, HostOptions(host=f"me@127.0.0.1:{port}"), print)
+    assert unreachable.checks()[0].fix.endswith("Connection refused")
 
 
 def test_the_commands_of_an_experiment_need_consent(provider):

@@ -16,6 +16,7 @@ from lab.core.model import (
     EXIT_NODE,
     EXIT_OK,
     CleanupError,
+    ConnectionLost,
     Interrupted,
     NodeError,
     NodeFault,
@@ -177,6 +178,15 @@ def test_a_node_that_could_not_be_deleted_is_reported_with_its_price(lab, capfd)
 
     assert run(plan(replaying("class")), lab) == EXIT_LEFT_BEHIND
     assert "$0.036 an hour" in capfd.readouterr().err
+
+
+def test_a_connection_that_does_not_return_is_reported_with_its_stage(lab, capfd):
+    lost = ConnectionLost("had not returned after 320 s (timed out)", "The firewall admits one address")
+    assert run(plan(replaying("class", raising(lost))), lab) == EXIT_NODE
+    assert capfd.readouterr().err == (
+        "v1.34.12: the connection to the node was lost during the class stage, and had not returned after 320 s "
+        "(timed out). The firewall admits one address\n"
+    )
 
 
 def test_a_machine_that_exited_is_the_cause_of_a_lost_connection(lab, capfd):

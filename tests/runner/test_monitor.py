@@ -11,6 +11,7 @@ import pytest
 
 from lab.kubernetes.upstream.distribution import Installation
 from lab.nodes.local import processes
+from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import SshHost
 from lab.observe.starvation import LOAD_FILE, Bottleneck, Waits
 from lab.runner import monitor
@@ -80,6 +81,22 @@ def test_a_sampler_that_never_prints_leaves_a_gap(monkeypatch):
     name, text = context.save.call_args.args
     assert name == LOAD_FILE
     assert Waits.from_raw({name: text}).find(0, 10).cause is Bottleneck.UNSAMPLED
+
+
+@pytest.mark.parametrize(
+    ("stage", "outage_s", "is_pause"),
+    [("steps", 60, True), ("watch", 60, True), ("steps", 2, False), ("cpu", 60, False), ("eviction", 60, False)],
+)
+def test_an_outage_is_a_pause_only_where_the_lab_itself_watches(monkeypatch, stage, outage_s, is_pause):
+    monkeypatch.setattr(monitor, "Stream", lambda host, argv: Mock(read_lines=list))
+    context = build_context()
+    context.host = Mock(RemoteHost, outages_s=[100.0])
+
+    with monitor.watch(by_name[stage], context, Confinement(None, 2)):
+        context.host.outages_s.append(outage_s)
+
+    pause = "the run was paused for 60 s (the connection to the node was lost), so its times are invalid: measure again"
+    assert context.problems == ([pause] if is_pause else [])
 
 
 def test_a_timeout_is_not_explained_by_samples_that_ended_long_ago(monkeypatch):

@@ -66,7 +66,7 @@ class Kubectl:
         self.call("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=manifest, repeatable=True)
 
     def create(self, manifest: str, *, dry_run: bool = False, check: bool = True) -> Completed:
-        """Create objects. A dry run passes through admission but stores nothing, so only it is retried."""
+        """Create objects. A dry run passes through admission but stores nothing, so only it may run twice."""
         args = ["create", "-f", "-"]
         if dry_run:
             args.append("--dry-run=server")

@@ -30,6 +30,12 @@ def resolve_allowed_range(allow_from: str | None) -> str:
     return str(network)
 
 
+def describe_limit(allowed: str, allow_from: str | None) -> str:
+    """Return a sentence for a connection that has not returned: this machine may have another address now."""
+    origin = "as --allow-from says" if allow_from else "the address from which the run began"
+    return f"The droplet's firewall admits only {allowed}, {origin}"
+
+
 def _detect_public_ip() -> str:
     from lab.nodes import https
 

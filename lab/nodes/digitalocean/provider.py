@@ -46,6 +46,7 @@ from lab.nodes.digitalocean.sizes import (
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
 from lab.nodes.preflight import Check
+from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
 
 if TYPE_CHECKING:
@@ -302,7 +303,7 @@ class DropletProvider(folders.FolderProvider):
         self._attach_firewall(resources, firewall_id, droplet_id)
         address = known_address(folder, ip, 22, login, host_key)
         folders.save_address(folder, address)
-        host = SshHost(address, folder.name)
+        host = RemoteHost(address, folder.name, advice=firewall.describe_limit(allowed, self._options.allow_from))
         self._progress(f"{folder.name} is at {ip}; waiting for it to boot")
         _wait_for_ssh(host, allowed)
         facts = {

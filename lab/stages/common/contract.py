@@ -103,6 +103,8 @@ class Stage(StagePods, Generic[ObservationT]):
     """Whether its node may be confined to one core of this machine, unless its pods are meant to compete."""
     measures_time: bool = True
     """Whether a pause of the run invalidates an attempt."""
+    needs_connection: bool = False
+    """Whether the lab's own watching is the result, so that an outage of the SSH connection is a pause too."""
     checkpoint: str = ""
     """A raw file. Once it is saved, the attempt is stored even after a signal or a fault of the node, as failed."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None

@@ -186,6 +186,7 @@ def estimate(experiment: Experiment, options: Options) -> float:
 
 STAGE = Stage(
     name="steps",
+    needs_connection=True,
     title="Steps: what happens to the pods over time",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "hog.py", "oci_image.py", "pause.py", "node_facts.sh"),

@@ -217,6 +217,7 @@ def _list_lower_bounds(pod: WatchedPod) -> list[str]:
 
 STAGE: Stage = Stage(
     name="watch",
+    needs_connection=True,
     title="Containers with their own images",
     version=1,
     scripts=("labnode.py", SCRIPT, "oci_image.py", "pause.py", "node_facts.sh"),

@@ -12,9 +12,10 @@ class Machine:
     cloud_init = 0
     answers = True
 
-    def __init__(self, address, name):
+    def __init__(self, address, name, advice):
         self.address = address
         self.name = name
+        self.advice = advice
         self.files = {}
         self.commands = []
         self.is_closed = False

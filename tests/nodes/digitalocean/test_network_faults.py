@@ -128,7 +128,7 @@ def serve_account():
         patch.setattr(mock, "DESCRIPTION", None)
         for module in (socket, connection):
             patch.setattr(module, "create_connection", disable_nagle(module.create_connection))
-        patch.setattr(droplet, "SshHost", Machine)
+        patch.setattr(droplet, "RemoteHost", Machine)
         patch.setattr(resources, "LAG_S", 12)
         patch.setattr(resources, "DELETE_S", 18)
         yield api, proxy

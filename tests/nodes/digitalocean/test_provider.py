@@ -31,7 +31,7 @@ FIREWALL_ID = "00000000-0000-4000-8000-000000000103"
 @pytest.fixture
 def cloud(monkeypatch):
     account = Cloud()
-    monkeypatch.setattr(droplet, "SshHost", Machine)
+    monkeypatch.setattr(droplet, "RemoteHost", Machine)
     monkeypatch.setattr(droplet, "POLL_S", 0.01)
     monkeypatch.setattr(resources, "POLL_S", 0.01)
     with serving(account) as url:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import enum
 import re
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -12,6 +11,7 @@ from lab.core.model import JSON
 from lab.kubernetes.client.kubectl import Kubectl, parse_object
 from lab.kubernetes.client.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_containers
+from lab.nodes.host import read_connected_s
 from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
 from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS
 from lab.rules.quantities import parse_memory_bytes
@@ -93,11 +93,11 @@ class StartWatch:
         self._with_probes = with_probes
         self._since: dict[tuple[str, float], float] = {}
         self._events: list[ApiEvent] = []
-        self._read_at = time.monotonic()
+        self._read_at = read_connected_s()
 
     def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, Stuck]:
         """Return the lasting reasons by pod name. Call this in every poll."""
-        now = time.monotonic()
+        now = read_connected_s()
         if now - self._read_at >= 1:
             self._events = self._read_events("type%3DWarning")
             if any(map(_list_hooked, pods.values())):

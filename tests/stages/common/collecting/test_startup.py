@@ -12,7 +12,7 @@ from lab.stages.common.collecting import startup
 def watch(monkeypatch, reason, uid="1", conditions=(), message="why"):
     """Return the first second at which the pod is stuck."""
     clock = Mock(monotonic=Mock(return_value=0))
-    monkeypatch.setattr(startup, "time", clock)
+    monkeypatch.setattr(startup, "read_connected_s", clock.monotonic)
     events = {"items": [{"reason": reason, "message": message, "involvedObject": {"uid": uid}}]}
     watcher = startup.StartWatch(Mock(raw=Mock(return_value=json.dumps(events))))
     pod = {"metadata": {"uid": "1"}, "status": {"phase": "Pending", "conditions": conditions}}

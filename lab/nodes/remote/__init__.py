@@ -1,0 +1,1 @@
+"""SSH to droplets and SSH hosts, whose connection can be lost at any moment."""

@@ -1,0 +1,107 @@
+"""Commands on a droplet or an SSH host, which end as if the connection had never been lost."""
+
+from __future__ import annotations
+
+import logging
+import time
+import uuid
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+from lab.core.model import ConnectionLost, NodeFault, TransportError, WaitTimeout
+from lab.core.signals import has_received_signal
+from lab.nodes.host import Command
+from lab.nodes.remote import run_once
+from lab.nodes.remote.connection import SILENCE_S, WatchedHost
+from lab.nodes.ssh import Output, limit_time
+
+if TYPE_CHECKING:
+    import paramiko
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+MOST_LATE_LOSSES = 10
+"""How often a command can lose the connection after its time limit. A link may carry a login, but no large packet."""
+TRANSFER_S = 60.0
+"""The time for the input and output of a command, beyond its own limit."""
+ONE_PACKET_BYTES = 16 << 10
+"""So much input arrives whole or not at all. A command could take a part of a longer one for all of it."""
+COMMANDS_FOLDER = "/run/lab-commands"
+
+
+class RemoteHost(WatchedHost):
+    """Repeats a ``repeatable`` command after a lost connection. Any other goes on without it, and runs at most once."""
+
+    _boot_id = ""
+
+    def open_channel(self, target: tuple[str, int] | None = None, *, is_optional: bool = False) -> paramiko.Channel:
+        """Open a channel as soon as there is a connection. An optional one is requested once, and does not wait."""
+        if is_optional:
+            return self._request_channel(target)
+        return self._retry(partial(self._request_channel, target), limit_s=0)
+
+    def _run_with_retries(self, command: Command) -> Output:
+        if command.repeatable and len(command.encode_stdin()) <= ONE_PACKET_BYTES:
+            return self._run_repeatedly(command)
+        return self._run_detached(command)
+
+    def _run_repeatedly(self, command: Command) -> Output:
+        def try_once() -> Output:
+            # The node cannot tell a slow command from one whose input or output is held up by an outage.
+            return self._execute(self._request_channel(None), command, spare_s=SILENCE_S)
+
+        return self._retry(try_once, command.timeout_s)
+
+    def _run_detached(self, command: Command) -> Output:
+        """Run a command through :mod:`lab.nodes.remote.run_once`, and then remove its output from the node."""
+        if not self._boot_id:
+            self._boot_id = self.run(Command(argv=("cat", run_once.BOOT_ID), repeatable=True)).stdout.strip()
+        folder = f"{COMMANDS_FOLDER}/{uuid.uuid4().hex}"
+        program = ("python3", "-I", "-S", "-c", Path(run_once.__file__).read_text())
+        settings = (folder, self._boot_id, str(len(command.encode_stdin())), str(command.timeout_s))
+        argv = (*program, *settings, *limit_time(command))
+        request = replace(command, argv=argv, timeout_s=command.timeout_s + TRANSFER_S)
+        try:
+            status, out, err = self._run_repeatedly(request)
+        except WaitTimeout as error:
+            raise self._build_timeout(command) from error
+        # The folder stays, because a request on an earlier connection may still arrive.
+        self._run_repeatedly(Command(argv=("rm", "-f", f"{folder}/{run_once.RESULT}")))
+        if status != 0:
+            last_line = err.decode(errors="replace").strip().rpartition("\n")[2]
+            raise NodeFault(f"python3 failed to run {command.argv[0]} on the node (exit {status}): {last_line}")
+        own_err, _, ending = err.rpartition(b"\n")
+        return self._read_status(ending.decode(), command), out, own_err
+
+    def _read_status(self, ending: str, command: Command) -> int:
+        if ending == run_once.TIMED_OUT:
+            raise self._build_timeout(command)
+        if ending == run_once.REBOOTED:
+            self._boot_id = ""
+            raise NodeFault("the node has rebooted during the run")
+        if ending == run_once.LOST:
+            raise NodeFault(
+                f"the node has lost the output of {command.argv[0]}: /run is full, or the lab's process was killed"
+            )
+        return int(ending)
+
+    def _retry(self, action: Callable[[], T], limit_s: float) -> T:
+        """Call a function that needs the connection, and again after each loss, unless the run was interrupted."""
+        end_s = time.monotonic() + limit_s
+        late_losses = 0
+        while late_losses < MOST_LATE_LOSSES:
+            client = self._wait_for_connection()
+            try:
+                return action()
+            except TransportError:
+                client.close()
+                if has_received_signal():
+                    raise TransportError(f"{self.name}: the run was interrupted, and the connection is lost") from None
+                log.info("%s: the connection is lost", self.name)
+            if time.monotonic() > end_s:
+                late_losses += 1
+        raise ConnectionLost(f"was lost again in each of {late_losses} further tries of one command")

@@ -1,0 +1,91 @@
+"""A network link on 127.0.0.1 that can reset its connections, or fall silent."""
+
+import math
+import socket
+import struct
+import threading
+import time
+from contextlib import contextmanager, suppress
+
+
+class Link:
+    """Forwards ``port`` to a server. ``reset_after_bytes`` resets the connections in the middle of a transfer."""
+
+    def __init__(self, target_port):
+        self.resets = 0
+        self.reset_after_bytes = math.inf
+        self._target_port = target_port
+        self._silent_until_s = 0.0
+        self._sockets = []
+        self._lock = threading.Lock()
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self._listener.getsockname()[1]
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
+
+    def fall_silent(self, seconds=math.inf):
+        """Deliver nothing and report nothing, like a router that is down. What was sent arrives afterwards."""
+        self._silent_until_s = time.monotonic() + seconds
+
+    def reset(self):
+        with self._lock:
+            sockets = self._sockets
+            self._sockets = []
+            self.resets += bool(sockets)
+        for sock in sockets:
+            with suppress(OSError):
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                # This wakes the thread that reads. The peer sees only the reset.
+                sock.shutdown(socket.SHUT_RD)
+            sock.close()
+
+    def close(self):
+        # Closing alone does not end a call of accept(), and the sockets of a late connection would stay open.
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._acceptor.join()
+        self._listener.close()
+        self.reset()
+        self.fall_silent(0)
+
+    def _accept(self):
+        with suppress(OSError):
+            while True:
+                self._forward(self._listener.accept()[0])
+
+    def _forward(self, near):
+        try:
+            far = socket.create_connection(("127.0.0.1", self._target_port))
+        except OSError:
+            near.close()
+            return
+        for source, target in ((near, far), (far, near)):
+            source.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            threading.Thread(target=self._copy, args=(source, target), daemon=True).start()
+        with self._lock:
+            self._sockets += [near, far]
+
+    def _copy(self, source, target):
+        with suppress(OSError):
+            while data := source.recv(65536):
+                self._wait_while_silent()
+                self.reset_after_bytes -= len(data)
+                if self.reset_after_bytes < 0:
+                    self.reset_after_bytes = math.inf
+                    self.reset()
+                target.sendall(data)
+        self._wait_while_silent()
+        with suppress(OSError):
+            target.shutdown(socket.SHUT_WR)
+
+    def _wait_while_silent(self):
+        while time.monotonic() < self._silent_until_s:
+            time.sleep(0.05)
+
+
+@contextmanager
+def linking(target_port):
+    link = Link(target_port)
+    try:
+        yield link
+    finally:
+        link.close()
