@@ -13,7 +13,9 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.host import find_free_ports, pack
 from lab.nodes.local import image, processes
 from lab.nodes.local import provider as local
+from tests.e2e import bad_link
 from tests.e2e.fake_control_plane import ControlPlane
+from tests.helpers.link import Link
 from tests.nodes.cloud import Cloud
 
 K3S_MIB = 78
@@ -67,6 +69,8 @@ class BootingCloud(Cloud):
         self.releases = releases
         self.vendor_data = VENDOR_DATA
         self.on_boot = lambda machine_pid: None
+        self.faults: list[bad_link.Fault] = []
+        self.links: list[Link] = []
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}
@@ -80,6 +84,8 @@ class BootingCloud(Cloud):
     def stop_all(self) -> None:
         for number in self.booted:
             self._stop(number)
+        for link in self.links:
+            link.close()
 
     def _stop(self, number: str) -> None:
         folder, control_plane = self.booted[number]
@@ -94,7 +100,10 @@ class BootingCloud(Cloud):
         control_plane = ControlPlane(folder / "control-plane", self.releases, version)
         self.booted[str(droplet["id"])] = folder, control_plane
         (port,) = find_free_ports(1)
-        (self.ports / self.get_address(droplet)).write_text(str(port))
+        link = Link(port)
+        self.links.append(link)
+        bad_link.inject(self.faults, link, control_plane)
+        (self.ports / self.get_address(droplet)).write_text(str(link.port))
         keys = [self.resources["account/keys"][str(number)]["public_key"] for number in request["ssh_keys"]]
         data = {
             "user-data": request["user_data"],

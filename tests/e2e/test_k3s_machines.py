@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shutil
 import time
 from contextlib import ExitStack
@@ -18,9 +19,11 @@ from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.cli.conftest import POD
 from tests.conftest import ROOT, require_version
+from tests.e2e import bad_link
 from tests.e2e.cloud_image import build_cloud_image
 from tests.e2e.fake_control_plane import ControlPlane
 from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, publish_fake_k3s
+from tests.helpers.link import linking
 from tests.helpers.own_core import confine
 from tests.helpers.platforms import run_lab
 from tests.nodes.cloud import TOKEN, serving
@@ -99,6 +102,37 @@ def test_an_ssh_host_is_clean_afterwards(run, cache, artifacts, k3s_artifacts, r
         assert left.stdout == ""
 
 
+def test_an_ssh_host_survives_an_outage_and_one_that_does_not_end_is_explained(
+    run, cache, artifacts, k3s_artifacts, releases, tmp_path, request
+):
+    control_plane = ControlPlane(tmp_path / "control-plane", releases, FIXED)
+    request.addfinalizer(control_plane.close)
+    texts, binaries = control_plane.list_files()
+    provider = local.LocalProvider(cache, artifacts, NodeOptions(), print)
+    with (
+        provider.node("own-host", expires_s=time.time() + 3600, files=binaries, keep=lambda: False) as node,
+        linking(node.host.address.port) as link,
+    ):
+        put_texts(node.host, texts)
+        address = node.host.address
+        (tmp_path / ".ssh").mkdir()
+        known_hosts = address.known_hosts.read_text().replace(f":{address.port} ", f":{link.port} ")
+        (tmp_path / ".ssh" / "known_hosts").write_text(known_hosts)
+        host = ("--host", f"root@{address.host}:{link.port}", "--identity", str(address.identity))
+        flags = ("--versions", FIXED, "--quick", "--stages", "quota", *host)
+
+        bad_link.inject([bad_link.plan_outage("create -f", 0)], link, control_plane)
+        assert set(collect_verdicts(run(*flags), FIXED).values()) == {"HELD"}
+
+        bad_link.inject([bad_link.plan_outage("create -f", 0, math.inf)], link, control_plane)
+        folders = ("--artifacts", k3s_artifacts, "--results", tmp_path / "results")
+        errors = run_lab("mac", "run", *folders, *flags, code=6)
+    assert "reconnecting (quota" in errors
+    assert "was lost during the quota stage, and had not returned after 5 minutes" in errors
+    assert "ssh-add" not in errors
+    assert "sh -c" not in errors
+
+
 @pytest.fixture
 def account(cache, artifacts, releases, tmp_path, monkeypatch):
     """The mock account, selected by a token. It must be empty after the test."""
@@ -117,11 +151,22 @@ def account(cache, artifacts, releases, tmp_path, monkeypatch):
 
 def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps_filling(account, run):
     account.vendor_data += FILL_CACHE_EVERY_MINUTE
+    measure_five_stages_with_resets(account, run)
+
+
+def test_a_quick_droplet_run_survives_an_outage_in_both_cpu_and_eviction(account, run):
+    account.faults += [bad_link.plan_outage("cpu-emp", 7), bad_link.plan_outage("evict-be", 40)]
+    measure_five_stages_with_resets(account, run)
+
+
+def measure_five_stages_with_resets(account, run):
+    account.faults += bad_link.plan_resets(seed=1)
     flags = "--quick", "--stages", ",".join(FIVE_STAGES), "--allow-from", "127.0.0.1", "--max-cost", "1"
     with ExitStack() as stack:
         account.on_boot = lambda machine_pid: stack.enter_context(confine(machine_pid))
         readings = run("--versions", FIXED, *flags, code=(0, 3))
 
+    assert account.links[0].resets == 10
     assert {reading.stage for reading in readings} == FIVE_STAGES
     verdicts = collect_verdicts(readings, FIXED)
     # Other work on this machine can invalidate the short CPU windows.
