@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import json
 import os
@@ -53,7 +54,7 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
         cells_by_task = {}
         for cell in plan.cells:
             args = plan.list_arguments(cell)
-            task = client.submit(measure_on_worker, experiment, args, plan.run_id, pure=False, retries=1)
+            task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
             cells_by_task[task] = cell
         for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
             codes.append(_receive_results(task, cells_by_task[task], plan, lab, on_failure))
@@ -91,12 +92,14 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
     return EXIT_OK
 
 
-def measure_on_worker(experiment: bytes, args: list[str], run_id: str) -> tuple[bytes, str]:
+def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
     """Measure a cell under a machine-wide lock. Return the results archive and the log tail if resources leaked.
 
     After a failed build of the node's image, the further tasks of that run fail at once on this machine.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
+    # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.
+    run_id = hashlib.sha256(experiment).hexdigest()
     with (
         tempfile.TemporaryDirectory(prefix="lab-cell-") as name,
         FileLock(Path(tempfile.gettempdir()) / "lab-cell.lock"),
