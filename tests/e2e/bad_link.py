@@ -24,7 +24,7 @@ def plan_resets(seed):
     """Return ten resets. That without a delay meets a `kubectl create`, which must not run twice."""
     rng = random.Random(seed)
     faults = [Fault("create -f", 0, Link.reset)]
-    for cue, count, longest_gap_s in (("get", 2, 4), ("emp-burstable", 1, 4), ("cpu-emp", 2, 6), ("evict-be", 4, 18)):
+    for cue, count, longest_gap_s in (("get", 2, 4), ("emp-burstable", 1, 4), ("cpu-emp", 2, 6), ("evict-be", 4, 14)):
         delays_s = itertools.accumulate(rng.uniform(longest_gap_s / 2, longest_gap_s) for _ in range(count))
         faults += [Fault(cue, delay_s, Link.reset) for delay_s in delays_s]
     return faults

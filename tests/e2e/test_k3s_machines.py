@@ -155,7 +155,7 @@ def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps
 
 
 def test_a_quick_droplet_run_survives_an_outage_in_both_cpu_and_eviction(account, run):
-    account.faults += [bad_link.plan_outage("cpu-emp", 7), bad_link.plan_outage("evict-be", 40)]
+    account.faults += [bad_link.plan_outage("cpu-emp", 7), bad_link.plan_outage("evict-be", 52)]
     measure_five_stages_with_resets(account, run)
 
 
