@@ -165,4 +165,4 @@ def _read_expiry(folder: Path) -> float:
 
 
 def _list_folders(parent: Path) -> list[Path]:
-    return sorted(parent.iterdir()) if parent.is_dir() else []
+    return sorted(filter(Path.is_dir, parent.iterdir())) if parent.is_dir() else []

@@ -139,6 +139,39 @@ def _build_client(address: Address) -> paramiko.SSHClient:
 
 
 def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -> None:
+    """Raise LoginRefused if the server refuses the login. paramiko reports that as it does a reset or a timeout."""
+    import paramiko
+
+    started_s = time.monotonic()
+    refused_keys = []
+
+    def is_answering() -> bool:
+        transport = client.get_transport()
+        return transport is not None and transport.is_active() and time.monotonic() - started_s < CONNECT_S
+
+    class Transport(paramiko.Transport):
+        def auth_publickey(self, username: str, key: paramiko.PKey, event: threading.Event | None = None) -> list[str]:
+            try:
+                return super().auth_publickey(username, key, event)
+            except paramiko.AuthenticationException:
+                if is_answering():
+                    refused_keys.append(key)
+                raise
+
+    try:
+        _connect_client(client, address, sock, Transport)
+    except paramiko.BadHostKeyException:
+        raise
+    except paramiko.SSHException as error:
+        # After MaxAuthTries keys, the server disconnects.
+        if refused_keys or is_answering():
+            raise LoginRefused(f"{type(error).__name__}: {error}{address.advise_on_keys()}") from error
+        raise
+
+
+def _connect_client(
+    client: paramiko.SSHClient, address: Address, sock: socket.socket, transport: type[paramiko.Transport]
+) -> None:
     keys = [str(address.identity)] if address.identity else address.other_identities
     client.connect(
         # With a socket, the name and port only select the host key.
@@ -153,13 +186,8 @@ def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -
         timeout=CONNECT_S,
         banner_timeout=CONNECT_S,
         auth_timeout=CONNECT_S,
+        transport_factory=transport,  # type: ignore[arg-type]  # The stubs still expect the GSS-API arguments.
     )
-
-
-def _has_refused_login(client: paramiko.SSHClient, seconds: float) -> bool:
-    """Return whether a login was refused. paramiko raises the same error for a reset and for a timeout."""
-    transport = client.get_transport()
-    return transport is not None and transport.is_active() and seconds < CONNECT_S
 
 
 def limit_time(command: Command, spare_s: float = 0.0) -> list[str]:
@@ -209,7 +237,6 @@ class SshHost:
             self._wait_booted = None
         address = self.address
         client = _build_client(address)
-        started_s = time.monotonic()
         try:
             self._socket = self._open_socket()
             _log_in(client, address, self._socket)
@@ -220,11 +247,10 @@ class SshHost:
                 f"{self.name} at {address.known_as}: host key mismatch. This may be a different machine or a "
                 "man-in-the-middle attack; nothing was sent"
             ) from error
+        except LoginRefused as error:
+            raise LoginRefused(f"{self.name} at {address.known_as}: {error}") from error
         except (paramiko.SSHException, OSError, EOFError) as error:
-            problem = f"{self.name} at {address.known_as}: {type(error).__name__}: {error}"
-            if isinstance(error, paramiko.SSHException) and _has_refused_login(client, time.monotonic() - started_s):
-                raise LoginRefused(problem + address.advise_on_keys()) from error
-            raise TransportError(problem) from error
+            raise TransportError(f"{self.name} at {address.known_as}: {type(error).__name__}: {error}") from error
         finally:
             if self._client is None:
                 client.close()
@@ -325,11 +351,11 @@ class SshHost:
         return self._execute(self.open_channel(), command)
 
     def _execute(self, channel: paramiko.Channel, command: Command, *, spare_s: float = 0.0) -> Output:
-        """Run a command in a new session. The node allows it ``spare_s`` more than the lab does."""
+        """Run a command in a new session. It may take ``spare_s`` longer than its limit."""
         import paramiko
 
         argv = [*self._sudo, *limit_time(command, spare_s)]
-        deadline = Deadline.after(command.timeout_s)
+        deadline = Deadline.after(command.timeout_s + spare_s)
         try:
             with _close_at(deadline, channel.get_transport()):
                 # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.

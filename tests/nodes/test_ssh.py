@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.core.model import CommandError, NodeError, TransportError, WaitTimeout
+from lab.core.model import CommandError, LoginRefused, NodeError, TransportError, WaitTimeout
 from lab.nodes.host import Command, put_texts
 from lab.nodes.ssh import KeyPair, SshHost
 
@@ -76,6 +76,15 @@ def test_files_are_uploaded_intact_and_only_once(node, tmp_path):
 def test_text_files_are_written_with_their_modes(node):
     put_texts(node.host, {"/etc/lab/secret": ("key\n", 0o600), "/etc/lab/open": ("ü\n", 0o644)})
     assert sh(node, "cd /etc/lab; cat secret open; stat -c %a secret open").stdout == "key\nü\n600\n644\n"
+
+
+def test_more_wrong_keys_than_the_server_tries_are_a_refused_login(node, tmp_path):
+    keys = [tmp_path / str(number) for number in range(8)]
+    for key in keys:
+        key.write_text(KeyPair.make().private)
+    address = replace(node.host.address, identity=None, other_identities=list(map(str, keys)))
+    with pytest.raises(LoginRefused):
+        SshHost(address, "node").connect()
 
 
 def test_a_different_host_key_is_rejected_before_anything_is_sent(node, tmp_path):

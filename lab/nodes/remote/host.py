@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 from lab.core.model import ConnectionLost, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import has_received_signal
 from lab.nodes.host import Command
-from lab.nodes.remote import run_once
-from lab.nodes.remote.connection import SILENCE_S, WatchedHost
+from lab.nodes.remote import connection, run_once
 from lab.nodes.ssh import Output, limit_time
 
 if TYPE_CHECKING:
@@ -33,7 +32,7 @@ ONE_PACKET_BYTES = 16 << 10
 COMMANDS_FOLDER = "/run/lab-commands"
 
 
-class RemoteHost(WatchedHost):
+class RemoteHost(connection.WatchedHost):
     """Repeats a ``repeatable`` command after a lost connection. Any other goes on without it, and runs at most once."""
 
     _boot_id = ""
@@ -51,8 +50,8 @@ class RemoteHost(WatchedHost):
 
     def _run_repeatedly(self, command: Command) -> Output:
         def try_once() -> Output:
-            # The node cannot tell a slow command from one whose input or output is held up by an outage.
-            return self._execute(self._request_channel(None), command, spare_s=SILENCE_S)
+            # Until the silence is known to be an outage, it looks like a slow command.
+            return self._execute(self._request_channel(None), command, spare_s=connection.SILENCE_S)
 
         return self._retry(try_once, command.timeout_s)
 

@@ -63,7 +63,7 @@ def _leave_session() -> None:
 def _run_and_store(folder: str, argv: tuple[str, ...], data: bytes, limit_s: float) -> None:
     """As over SSH, a command has ended when it has exited and its background children have closed its output."""
     pipe = subprocess.PIPE
-    command = subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe)
+    command = subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, env=_read_environment())
     try:
         out, err = command.communicate(data, timeout=limit_s)
         status = command.returncode
@@ -74,6 +74,13 @@ def _run_and_store(folder: str, argv: tuple[str, ...], data: bytes, limit_s: flo
         ending = TIMED_OUT
     with open(f"{folder}/{RESULT}", "wb") as result:
         marshal.dump((out, err, ending), result)
+
+
+def _read_environment() -> dict[bytes, bytes]:
+    """Return the variables of the SSH session. Python has added LC_CTYPE to its own (PEP 538)."""
+    with open("/proc/self/environ", "rb") as file:
+        entries = file.read().split(b"\0")
+    return dict(entry.split(b"=", 1) for entry in entries if b"=" in entry)
 
 
 def _print_result(out: bytes, err: bytes, ending: str) -> None:

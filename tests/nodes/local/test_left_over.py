@@ -78,3 +78,9 @@ def test_a_damaged_folder_does_not_prevent_a_run(provider, folder):
 
     [warning] = provider.list_warnings()
     assert warning.startswith("cannot tell whether")
+
+
+def test_a_stray_file_is_no_node(provider, tmp_path):
+    (tmp_path / "nodes").mkdir()
+    (tmp_path / "nodes/.DS_Store").touch()
+    assert provider.list_nodes() == []

@@ -128,7 +128,9 @@ def test_the_input_is_in_no_file_or_command_line_and_only_root_can_read_the_outp
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("script", ["kill -9 $$", "no-such-program", "printf 'a\\n1' >&2; umask; pwd", "yes | head -1"])
+@pytest.mark.parametrize(
+    "script", ["printf 'a\\n1' >&2; umask; pwd; printf é | wc -m", "kill -9 $$", "no-such-program", "yes | head -1"]
+)
 def test_a_command_ends_as_on_a_local_node(node, host, script):
     remote = sh(host, script, check=False)
     local = sh(node.host, script, check=False)

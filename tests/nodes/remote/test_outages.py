@@ -53,7 +53,20 @@ def test_a_silent_outage_counts_against_no_deadline(host, link, monkeypatch, sil
     assert shown == ([True, False] if silence_s == 1 else [])
 
 
-def test_a_command_that_hangs_still_times_out(host, sshd):
+def test_an_outage_that_begins_just_before_the_limit_is_no_timeout(host, link, monkeypatch):
+    monkeypatch.setattr(connection, "LATE_S", 2)
+    execute = host._execute
+
+    def fall_silent_and_execute(channel, command, **options):
+        link.fall_silent(1)
+        return execute(channel, command, **options)
+
+    monkeypatch.setattr(host, "_execute", fall_silent_and_execute)
+    assert host.run(Command(argv=("uptime",), timeout_s=0.5, repeatable=True)).stdout == "up"
+
+
+def test_a_command_that_hangs_still_times_out(host, sshd, monkeypatch):
+    monkeypatch.setattr(connection, "SILENCE_S", 1)
     sshd.answers["sleep"] = Answer(fault="hang")
     with pytest.raises(WaitTimeout):
         host.run(Command(argv=("sleep", "60"), timeout_s=0.5, repeatable=True))
