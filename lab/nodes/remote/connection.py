@@ -172,8 +172,8 @@ def _format_length(seconds: float) -> str:
 
 def _describe(error: TransportError) -> str:
     """Return the cause without the node's name and address, so that it is equal for all nodes of a run."""
-    cause = error.__cause__ or error
-    return getattr(cause, "strerror", None) or str(cause) or "the connection was closed"
+    cause = error.__cause__
+    return cause.strerror if isinstance(cause, OSError) and cause.strerror else "no answer"
 
 
 def _start_thread(target: Callable[[], None], name: str) -> threading.Thread:
