@@ -38,6 +38,11 @@ def is_number(effect: str) -> bool:
     return _NUMBER.fullmatch(effect) is not None
 
 
+def is_percentage(effect: str) -> bool:
+    """Return whether the text of an effect is a percentage, such as ``9.5%``."""
+    return is_number(effect) and effect.endswith("%")
+
+
 def join_values(effects: Iterable[str]) -> str:
     """Return the range of numbers, or else all distinct values."""
     values = list(dict.fromkeys(effects))

@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
-from lab.claims.headlines import is_number, join_values
+from lab.claims.headlines import is_percentage, join_values
 from lab.claims.language import NOT_MEASURED
 from lab.core.formatting import group_pairs, wrap
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell
 from lab.report.analysis import SIGNS, Analysis
-from lab.report.article_claims import has_only_bundled_labels, title_effects
+from lab.report.article_claims import title_effects
 from lab.report.ending.news import News
 from lab.report.ending.tables import TextTable
 from lab.report.versions import name_cells, name_exactly
@@ -32,12 +32,10 @@ class _Value(NamedTuple):
     text: str
     good: bool | None
     mark: str
-    before: str
 
     def generalize(self) -> _Value:
         """Percentages are sampled, so they agree if both are good, or both are bad. Their run does not matter."""
-        is_percentage = is_number(self.text) and self.text.endswith("%")
-        general = self._replace(text="", before="") if is_percentage and self.good is not None else self
+        general = self._replace(text="") if is_percentage(self.text) and self.good is not None else self
         return general._replace(mark="")
 
 
@@ -45,7 +43,6 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     """Return the effects in one table, or in as few as fit the terminal."""
     cells = analysis.group.cells
     stages = ["Stage"]
-    bare_stages = ["Stage"]
     labels = [strip_markup(title_effects(analysis.claims))]
     values: dict[Cell, list[_Value]] = {cell: [] for cell in cells}
     for effect in analysis.effects(cells):
@@ -53,24 +50,19 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
             continue
         remark = " (outdated)" if analysis.group.tables[effect.stage].changes else ""
         stages.append(effect.stage)
-        bare_stages.append(effect.stage + remark)
         labels.append(strip_markup(effect.label) + remark)
         attempts = analysis.index_attempts(effect.stage)
         for cell, (text, good) in zip(cells, effect.texts, strict=True):
-            mark, before = news.annotate(analysis, effect.claim, attempts.get(cell.name))
-            values[cell].append(_Value(analysis.word_effect(text, cell, effect.stage), good, mark, before))
+            mark = news.mark(analysis, attempts.get(cell.name))
+            values[cell].append(_Value(analysis.word_effect(text, cell, effect.stage), good, mark))
     columns = [_build_column([cell], values) for cell in cells]
     if len(cells) > MIN_VERSIONS and _measure([stages, labels, *columns]) > WIDTH:
         agreeing = group_pairs((tuple(value.generalize() for value in values[cell]), cell) for cell in cells)
         columns = [_build_column(members, values) for members in agreeing.values()]
-    names = [stages, labels]
     room = WIDTH - _measure([stages]) - MIN_LABEL
-    if has_only_bundled_labels(analysis.claims) and _measure([*names, *columns]) > WIDTH:
-        names = [bare_stages]
-        room = WIDTH - _measure(names) - 2
     tables = []
     for part in _split(columns, room):
-        header, *rows = map(list, zip(*names, *part, strict=True))
+        header, *rows = map(list, zip(stages, labels, *part, strict=True))
         tables.append((header, rows))
     return tables
 
@@ -83,8 +75,7 @@ def _build_column(cells: Sequence[Cell], values: dict[Cell, list[_Value]]) -> Co
     column = ["\n".join(header)]
     for row in zip(*(values[cell] for cell in cells), strict=True):
         text = join_values(value.text for value in row).replace("% to ", " to ")
-        before = row[0].before if len({value.before for value in row}) == 1 else ""
-        column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}{before}")
+        column.append(f"{SIGNS[row[0].good]}{text}{max(value.mark for value in row)}")
     return column
 
 

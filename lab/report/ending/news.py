@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.claims.language import Claim, evaluate_effect
+from lab.claims.headlines import is_percentage
+from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
-from lab.report.versions import join_names, name_exactly
+from lab.report.versions import join_names, name_exactly, name_in_sentence
 from lab.results.reading import Reading
 
 MARK = "*"
@@ -19,49 +20,60 @@ MARK = "*"
 class News:
     """A run, and the attempts that it has replaced, by the path of the new one.
 
-    Only a ``comparable`` one may appear in the table. The values of the others follow it.
+    The ``comparable`` ones had the same inputs, and the ``incomparable`` ones did not.
     """
 
     run_id: str = ""
     comparable: Mapping[Path, Reading] = field(default_factory=dict)
     incomparable: Mapping[Path, Reading] = field(default_factory=dict)
 
-    def annotate(self, analysis: Analysis, claim: Claim, attempt: Reading | None) -> tuple[str, str]:
-        """Return what follows the value of a claim's effect in the table: the mark, and the previous value."""
-        if attempt is None or attempt.run_id != self.run_id:
-            return "", ""
-        mark = f" {MARK}" if self._has_earlier_results(analysis) else ""
-        before = _find_other_value(claim, attempt, self.comparable)
-        return mark, f" (was {before})" if before else ""
+    def mark(self, analysis: Analysis, attempt: Reading | None) -> str:
+        """Return what follows the values of an attempt in the table, if that also has those of earlier runs."""
+        is_new = attempt is not None and attempt.run_id == self.run_id
+        return f" {MARK}" if is_new and self._has_earlier_results(analysis) else ""
 
     def list_footnotes(self, analysis: Analysis) -> list[str]:
-        """Return the lines below the table."""
+        """Return the lines below the table: what the mark means, and the values that this run has replaced."""
+        attempts = [attempt for attempt in analysis.group.attempts if attempt.run_id == self.run_id]
+        stages = {attempt.stage for attempt in attempts}
+        claims = [claim for claim in analysis.claims if claim.effect and claim.stage in stages]
         lines = []
-        is_marked = False
-        for claim in analysis.claims:
-            for attempt in analysis.group.attempts:
-                if not claim.effect or (attempt.run_id, attempt.stage) != (self.run_id, claim.stage):
-                    continue
-                is_marked = self._has_earlier_results(analysis)
-                if before := _find_other_value(claim, attempt, self.incomparable):
-                    label = strip_markup(claim.effect.label)
-                    lines.append(f'With the previous inputs, "{label}" was {before} on {name_exactly(attempt.cell)}.')
-        if is_marked:
+        if claims and self._has_earlier_results(analysis):
             # More than two versions can share a column.
-            cells = [attempt.cell for attempt in analysis.group.attempts if attempt.run_id == self.run_id]
-            place = f" on {join_names([name_exactly(cell) for cell in cells])}" if len(analysis.group.cells) > 2 else ""
-            lines.insert(0, f"{MARK} From this run{place}. The other values are from your earlier runs.")
+            cells = join_names([name_exactly(attempt.cell) for attempt in attempts])
+            place = f" on {cells}" if len(analysis.group.cells) > 2 else ""
+            lines.append(f"{MARK} From this run{place}. The other values are from your earlier runs.")
+        for claim in claims:
+            lines += self._describe_replaced(claim, [attempt for attempt in attempts if attempt.stage == claim.stage])
         return lines
+
+    def _describe_replaced(self, claim: Claim, attempts: Sequence[Reading]) -> list[str]:
+        """Return the new and the earlier values of an effect, as in ``CPU: 99.1% on v1.37.1, was 102.7%``."""
+        assert claim.effect is not None
+        label = strip_markup(claim.effect.label)
+        changes = []
+        lines = []
+        for attempt in attempts:
+            version = name_in_sentence(attempt.cell)
+            now = _read_effect(claim, attempt)
+            before = _read_effect(claim, self.comparable.get(attempt.path))
+            if before and before != now:
+                changes.append(f"{now or NOT_MEASURED} on {version}, was {before}")
+            elif before and is_percentage(now):
+                # A column of several versions shows only the range of their percentages.
+                changes.append(f"{now} on {version}, as before")
+            before = _read_effect(claim, self.incomparable.get(attempt.path))
+            if before and before != now:
+                lines.append(f'With the previous inputs, "{label}" was {before} on {name_exactly(attempt.cell)}.')
+        return [f"{label}: {'; '.join(changes)}.", *lines] if changes else lines
 
     def _has_earlier_results(self, analysis: Analysis) -> bool:
         return any(attempt.run_id != self.run_id for attempt in analysis.group.attempts)
 
 
-def _find_other_value(claim: Claim, attempt: Reading, replaced: Mapping[Path, Reading]) -> str:
-    """Return the effect in the attempt that this one has replaced, if that has a value and it differs."""
-    previous = replaced.get(attempt.path)
-    if previous is None or previous.view is None:
+def _read_effect(claim: Claim, attempt: Reading | None) -> str:
+    """Return the text of a claim's effect, or an empty string if there is no attempt or no readable output."""
+    if attempt is None or attempt.view is None:
         return ""
-    before, _ = evaluate_effect(claim, attempt.cell, previous.view)
-    now, _ = evaluate_effect(claim, attempt.cell, attempt.view)
-    return "" if before == now else before
+    text, _ = evaluate_effect(claim, attempt.cell, attempt.view)
+    return text

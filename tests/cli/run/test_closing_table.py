@@ -33,7 +33,9 @@ def scripts(experiment):
 
 def test_one_version_again_keeps_the_other_and_shows_the_previous_value(measured, node, capfd):
     node.texts_by_version["v1.37.2"] = UNFIXED_TEXTS
-    assert "Its class Burstable BestEffort * (was Burstable)" in lab(capfd, *RUN, "v1.37.2", code=EXIT_FALSIFIED)
+    output = lab(capfd, *RUN, "v1.37.2", code=EXIT_FALSIFIED)
+    assert "Its class Burstable BestEffort * * From this run" in output
+    assert "Its class: BestEffort on v1.37.2, was Burstable." in output
     assert "Its class Burstable * BestEffort * From this run" in lab(capfd, *RUN, "v1.37.1", code=EXIT_OK)
     assert "Its class Burstable BestEffort Verdict" in lab(capfd, "summary")
 
