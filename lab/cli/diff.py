@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
+import shlex
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
@@ -16,11 +17,13 @@ from lab.cli import legacy
 from lab.cli.options.results import FolderOption, ResultsOption
 from lab.cli.results import mention_quick, mention_set_aside
 from lab.core.model import UsageError
+from lab.core.texts import printable
 from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.experiment.model import Experiment
     from lab.report.analysis import Analysis
+    from lab.report.changes.sides import Side
     from lab.results.store import Store
 
 
@@ -79,6 +82,10 @@ def diff(
         location += ["--results", str(results)]
     other_changes = _locate_other_changes(experiment)
     text = diff_text.write(differences, is_brief=is_brief, other_changes=other_changes, location=location)
+    options = ["--experiment", str(folder)] if folder else []
+    if results:
+        options += ["--results", str(results)]
+    text = replace(text, other_diffs=_format_other_diffs(names, sides, options))
     if output is None:
         console.show(text.heading, "bold")
         show_lines(text.opening)
@@ -87,6 +94,10 @@ def diff(
         show_lines(text.lines)
         for command in text.commands:
             console.show_line(f"  {command}")
+        if text.other_diffs:
+            console.show(diff_text.OTHER_DIFFS)
+        for command in text.other_diffs:
+            console.show_line(f"  {command}")
     elif output == "html":
         # The page needs matplotlib, which takes longer to import than a diff takes.
         from lab.report.page import html as page
@@ -94,6 +105,14 @@ def diff(
         sys.stdout.write(page.render_markdown(text.heading, text.format_markdown()))
     else:
         sys.stdout.write(text.format_markdown())
+
+
+def _format_other_diffs(names: Sequence[str], sides: Sequence[Side], options: Sequence[str]) -> list[str]:
+    """Return the commands that compare each cell that one side has left out with the other side."""
+    first, second = map(shlex.quote, names)
+    pairs = [(name, second) for name in sides[0].left_out]
+    pairs += [(first, name) for name in sides[1].left_out]
+    return [printable(" ".join(["lab diff", *pair, *map(shlex.quote, options)])) for pair in pairs]
 
 
 def _locate_other_changes(experiment: Experiment) -> Path | None:

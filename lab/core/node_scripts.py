@@ -62,6 +62,15 @@ def hash_scripts(
     return {f"{PREFIX}{name}": sha256_text(scripts[name]) for name in used}
 
 
+def list_replaced(first_distro: str, second_distro: str) -> set[str]:
+    """Return the scripts that only one of two distributions runs, by their names in a stamp."""
+    names = set()
+    for (distro, name), replacement in REPLACEMENTS.items():
+        if (distro == first_distro) != (distro == second_distro):
+            names |= {PREFIX + name, PREFIX + replacement}
+    return names
+
+
 def list_warnings(experiment_folder: Path) -> list[str]:
     """Return a warning if the experiment, or the clone that contains it, has other scripts than those in use."""
     start = experiment_folder.resolve()

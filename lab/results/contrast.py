@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 
+from lab.core import node_scripts
 from lab.experiment.model import Experiment
 from lab.results.identity import node_setup
 from lab.results.identity.compare import compare
@@ -61,7 +62,8 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
     inputs = [f"{first.stage} {name}" for name in difference.inputs if not name.startswith(PARAMETER)]
     inputs += _format_parameters(first, second, difference.inputs)
     release = _format_parameters(first, second, difference.release)
-    if difference.release:
+    other_scripts = node_scripts.list_replaced(first.cell.distro, second.cell.distro)
+    if set(difference.release) - other_scripts:
         release.append(f"{first.stage}: the release of the lab")
     differences = Contrast(
         inputs=tuple(inputs),

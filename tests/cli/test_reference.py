@@ -128,6 +128,16 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 
 
 @pytest.mark.exhaustive
+def test_a_diff_of_a_whole_folder_names_each_kind_of_node_that_it_leaves_out(clone, capfd):
+    measure("v1.36.5", engine="kvm", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1")
+    _, _, other = lab(capfd, "diff", "results/published.toml", "results").partition("Not shown here")
+    assert "kvm" in other
+    assert other.endswith("lab diff results/published.toml results:v1.36.5")
+    assert "kvm" in lab(capfd, "diff", "results/published.toml", "results:v1.36.5")
+
+
+@pytest.mark.exhaustive
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
     assert "Set aside: 5 attempts of the reference with other inputs (--reps)." in lab(capfd, "summary")

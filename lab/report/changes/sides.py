@@ -86,6 +86,8 @@ class Side:
     is_published: bool = False
     origins: Sequence[str] = ()
     """Sentences that say who measured the values, when and where."""
+    left_out: Sequence[str] = ()
+    """The arguments of `lab diff` that select the results of a folder's other kinds of node, quoted for a shell."""
 
     @property
     def is_reference(self) -> bool:

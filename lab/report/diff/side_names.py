@@ -79,7 +79,10 @@ def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Anal
         if cells:
             title = cells[0].label if len(cells) == 1 else name
             side = build_side(title, related, cells)
-            elsewhere = _describe_own_elsewhere(first, named or cells, analyses)
+            others = _list_own_elsewhere(first, named or _list_cells(analyses), analyses)
+            elsewhere = [f"Not shown here, but in the summary: {other.describe_run()}" for other in others]
+            if not selector:
+                side = replace(side, left_out=_offer_other_kinds(others, folder, analyses))
             if selector and side.is_reference:
                 elsewhere += _describe_own_with_other_gates(cells[0], folder, analyses)
             options.append((replace(side, origins=[*side.origins, *elsewhere]), first.group.facts))
@@ -129,14 +132,25 @@ def _describe_own_with_other_gates(shown: Cell, folder: str, analyses: Sequence[
     return [f"To see your results with other feature gates, specify {' or '.join(names)}"]
 
 
-def _describe_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequence[Analysis]) -> list[str]:
-    """Name the user's results of these cells from other environments, which no comparison mixes in."""
-    sentences = []
+def _list_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequence[Analysis]) -> list[Analysis]:
+    """Return the user's results of these cells from other environments, which no comparison mixes in."""
+    others = []
     for analysis in analyses:
         group = analysis.group
         if group.facts != shown.group.facts and not group.is_reference and set(cells) & set(group.cells):
-            sentences.append(f"Not shown here, but in the summary: {analysis.describe_run()}")
-    return sentences
+            others.append(analysis)
+    return others
+
+
+def _offer_other_kinds(others: Sequence[Analysis], folder: str, analyses: Sequence[Analysis]) -> list[str]:
+    """Return the names of the cells of other environments. A name stands for the first environment that has it."""
+    first_with: dict[Cell, Analysis] = {}
+    for analysis in analyses:
+        if not analysis.group.is_superseded:
+            for cell in analysis.group.cells:
+                first_with.setdefault(cell, analysis)
+    cells = [cell for other in others for cell in other.group.cells if first_with.get(cell) is other]
+    return _offer_names(cells, folder, analyses)
 
 
 def _list_cells(analyses: Sequence[Analysis]) -> list[Cell]:

@@ -19,13 +19,14 @@ from lab.report.diff.compare import Diff, EffectPair
 from lab.report.versions import REFERENCE
 
 MAX_PODS = 8
+OTHER_DIFFS = "To compare your results from other kinds of node:"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiffText:
     """``effects`` is a Markdown table, which stands between the ``opening`` and the other lines.
 
-    The last line introduces the ``commands``, if there are any.
+    The last line introduces the ``commands``, if there are any. ``other_diffs`` compare what this diff leaves out.
     """
 
     heading: str
@@ -33,6 +34,7 @@ class DiffText:
     effects: str
     lines: Sequence[Line]
     commands: Sequence[str]
+    other_diffs: Sequence[str] = ()
 
     def format_markdown(self) -> str:
         """Return the whole document."""
@@ -44,6 +46,8 @@ class DiffText:
         ]
         if self.commands:
             parts.append("\n".join(["```sh", *self.commands, "```"]))
+        if self.other_diffs:
+            parts += [OTHER_DIFFS, "\n".join(["```sh", *self.other_diffs, "```"])]
         return "\n\n".join(filter(None, parts)) + "\n"
 
 
