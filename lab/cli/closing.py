@@ -9,9 +9,9 @@ from lab.report.analysis import Analysis
 from lab.report.article import reproduction
 from lab.report.ending.effects import build_effects_tables
 from lab.report.ending.news import News
-from lab.report.ending.opening import format_opening
 from lab.report.ending.tables import build_verdicts_table
 from lab.report.kinds import describe_further_kinds
+from lab.report.opening import format_opening
 from lab.report.versions import explain_gates
 from lab.terminal import console
 

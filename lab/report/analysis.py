@@ -469,12 +469,11 @@ def get_worst(verdicts: Iterable[Verdict]) -> Verdict | None:
     return min(verdicts, key=WORST_FIRST.index, default=None)
 
 
+def select_first_sentence(text: str) -> str:
+    """Return the first sentence of a headline in Markdown, without its full stop."""
+    return _SENTENCE_BREAK.split(text)[0].rstrip(".")
+
+
 def format_first_sentence(text: str) -> str:
     """Return the first sentence of a headline, as plain text."""
-    sentences = _SENTENCE_BREAK.split(text)
-    return strip_markup(sentences[0]).rstrip(".") + "."
-
-
-def format_answer(analysis: Analysis) -> str:
-    """Return the first sentence of the title, as plain text."""
-    return format_first_sentence(analysis.title())
+    return f"{strip_markup(select_first_sentence(text))}."

@@ -22,13 +22,6 @@ CAUSE = (
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
-LABELS = {
-    "class": "QoS class (should be Guaranteed)",
-    "kernel": "`oom_score_adj` (should be -997)",
-    "quota": "A quota against BestEffort pods",
-    "cpu": "CPU, relative to a pod without it",
-    "eviction": "Its place in the eviction order",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,9 +79,9 @@ def title_effects(claims: Sequence[Claim]) -> str:
     return "A pod with `resources: {}`" if get_subject(claims) and not has_other_effects else "What happens"
 
 
-def has_only_bundled_labels(claims: Sequence[Claim]) -> bool:
-    """Return whether each row of the first table is one of the article's, so that its stage alone names it."""
-    return all(claim.effect.label == LABELS.get(claim.stage) for claim in claims if claim.effect)
+def is_article(claims: Sequence[Claim]) -> bool:
+    """Return whether any of the claims states a finding of the article. A run of one stage has only some of them."""
+    return any(_is_bundled(claim, claim.id) for claim in claims)
 
 
 def has_effect_if_missed(claim: Claim) -> bool:

@@ -1,18 +1,22 @@
 """Say in two or three sentences how the result of each of the five stages follows from its values.
 
 The sentences are about one attempt, preferably one with the article's bug. Each is left out unless its own values
-support it.
+support it. They call a pod as the table below them does.
 """
 
 from __future__ import annotations
 
+import itertools
 import statistics
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from lab.core.formatting import MIB, format_mib
+from lab.core.formatting import MIB, count, format_mib
+from lab.core.model import JSON, ParseError
 from lab.kubernetes.node_facts import parse_node_facts
+from lab.manifest.workloads import get_limits
 from lab.observe.node import NodeSnapshot
+from lab.observe.pods import parse_pod_list
 from lab.report import article_claims as article
 from lab.report.versions import join_with_and, name_in_sentence
 from lab.results.reading import Reading
@@ -20,33 +24,40 @@ from lab.results.tables import StageTable
 from lab.rules import cgroups, ranking
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.qos import classify
-from lab.stages.cpu.observation import Shares, group_cores, is_complete, select_valid
-from lab.stages.cpu.report import compute_fair_share
+from lab.rules.quantities import parse_quantity
+from lab.rules.ranking import RankedPod
+from lab.stages.common.values.tables import Labels
+from lab.stages.cpu.observation import Shares, group_cores, is_complete, list_valid
+from lab.stages.cpu.report import compute_share_by_weight, list_rival_weights
+from lab.stages.cpu.window import WindowUsage
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import compute_request_bytes
 from lab.stages.quota import DEFAULT_SPEC, QuotaAnswers
 
-CLASS_REASONS = {
-    GUARANTEED: "its requests of CPU and memory equal its limits",
-    BURSTABLE: "it has requests, but not equal limits of both CPU and memory",
-    BEST_EFFORT: "it has no request or limit of CPU or memory",
-}
+READS_STORED_CLASS = 29
+"""The first minor version whose ``GetPodQOS`` returns ``status.qosClass``. Earlier kubelets compute the class."""
 
 
-def explain_stage(table: StageTable) -> list[str]:
+def explain_stage(table: StageTable, labels: Labels) -> list[str]:
     """Return the sentences about a stage's table, which may be none."""
     attempts = [attempt for attempt in table.attempts if attempt.view is not None and not attempt.problem]
     if not attempts or table.stage not in _EXPLAINERS:
         return []
     attempt = min(attempts, key=lambda attempt: not article.has_bug(attempt.cell))
-    sentences = list(_EXPLAINERS[table.stage](attempt.observation, attempt))
+    sentences = list(_EXPLAINERS[table.stage](attempt.observation, attempt, labels))
     if sentences:
         first = sentences[0]
         sentences[0] = f"On {name_in_sentence(attempt.cell)}, {first[0].lower()}{first[1:]}"
     return sentences
 
 
-def _explain_class(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
+def _name_pods(names: Iterable[str], labels: Labels) -> str:
+    """Return, for example, ``the pods "no requests" and `web` ``: each by its label, or else by its name."""
+    texts = [f"`{name}`" if labels.get(name, name) == name else f'"{labels[name]}"' for name in names]
+    return f"the {'pod' if len(texts) == 1 else 'pods'} {join_with_and(texts)}"
+
+
+def _explain_class(node: NodeSnapshot, attempt: Reading, labels: Labels) -> Iterator[str]:
     specs = {name: pod.listed.spec for name, pod in node.pods.items() if pod.listed}
     classes = {name: node.pods[name].status_class for name in specs}
     with_block = [name for name, spec in specs.items() if spec.get("resources") == {}]
@@ -54,19 +65,23 @@ def _explain_class(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
     if not names:
         return
     name = names[-1]
-    written = {key: value for key, value in specs[name].items() if value != {}}
-    expected = classify(written, node.behaviour)
-    if with_block:
-        yield f"Without its empty block, `{name}` would be {expected}, because {CLASS_REASONS[expected]}."
-        action = "ignored" if classes[name] == expected else "read only"
-        yield f"The API server {action} that block, and stored {classes[name]}."
+    stored = f"The API server stored {classes[name]} for {_name_pods([name], labels)}"
+    without_block = classify({key: value for key, value in specs[name].items() if value != {}}, node.behaviour)
+    is_changed = without_block != classes[name]
+    if is_changed:
+        yield f"{stored}, which would be {without_block} without its empty block."
+    elif with_block:
+        yield f"{stored}, as it would without the empty block."
     else:
-        yield f"The API server stored {expected} for `{name}`, because {CLASS_REASONS[expected]}."
-    if node.pods[name].cgroup_class == classes[name]:
-        yield f"The kubelet came to the same class, and put the pod's cgroup in `{node.pods[name].slice}.slice`."
+        yield f"{stored}."
+    if node.pods[name].cgroup_class == classes[name] and attempt.cell.minor >= READS_STORED_CLASS:
+        cgroup = f"`{node.pods[name].slice}.slice`"
+        yield f"The kubelet read that class from the pod's status, and put the pod's cgroup in {cgroup}."
+        if is_changed:
+            yield "It does not compute the class again, so an upgraded kubelet repairs no running pod."
 
 
-def _explain_kernel(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
+def _explain_kernel(node: NodeSnapshot, attempt: Reading, labels: Labels) -> Iterator[str]:
     memory_bytes = parse_node_facts(attempt.raw()["node-facts.txt"]).memory_kib * 1024
     examples: dict[str, tuple[int, str, int]] = {}
     for name, pod in node.pods.items():
@@ -81,83 +96,120 @@ def _explain_kernel(node: NodeSnapshot, attempt: Reading) -> Iterator[str]:
         if score == 1000 - 1000 * request // memory_bytes:
             yield (
                 f"The `oom_score_adj` of a Burstable container is 1000 - 1000 x its request / the node's memory: "
-                f"`{name}` requests {format_mib(request)} of {memory_bytes // MIB} MiB, "
+                f"{_name_pods([name], labels)} requests {format_mib(request)} of {memory_bytes // MIB} MiB, "
                 f"which gives {score} after rounding up."
             )
     for qos, place in ((GUARANTEED, "last"), (BEST_EFFORT, "first")):
         if qos in examples:
             request, name, score = examples[qos]
             yield (
-                f"A {qos} container gets {score} whatever it requests, which puts `{name}`, with "
-                f"{format_mib(request)}, among the {place} that the kernel kills."
+                f"A {qos} container gets {score} whatever it requests, which puts {_name_pods([name], labels)}, with "
+                f"a request of {format_mib(request)}, among the {place} that the kernel kills."
             )
 
 
-def _explain_quota(answers: QuotaAnswers, attempt: Reading) -> Iterator[str]:
+def _explain_quota(answers: QuotaAnswers, attempt: Reading, labels: Labels) -> Iterator[str]:
     quotas = [name for name, spec in answers.quotas.items() if spec == DEFAULT_SPEC]
     if not quotas:
         return
     yield f"The quota `{quotas[0]}` allows no pod of the class BestEffort, and counts no other pod."
-    refused = [
-        f"`{name}`" for name, pod in answers.pods.items() if pod.answer == "refused" and pod.create.quota == quotas[0]
-    ]
+    refused = [name for name, pod in answers.pods.items() if pod.answer == "refused" and pod.create.quota == quotas[0]]
     if refused:
-        yield f"The API server counted {join_with_and(refused)} against it, which happens before scheduling."
+        yield f"The API server therefore refused {_name_pods(refused, labels)}, before any scheduling."
 
 
-def _explain_cpu(shares: Shares, attempt: Reading) -> Iterator[str]:
+def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[str]:
     if not is_complete(shares):
         return
     for name in dict.fromkeys([shares.compare[0], shares.compare[-1]]):
-        usage = next(window.usage for window in select_valid(shares) if window and window.pod == name)
-        fair_share = compute_fair_share(shares, name)
-        if fair_share is None:
+        by_weight = compute_share_by_weight(shares, name)
+        if by_weight is None:
             continue
-        own_class = str(usage.target_class)
-        other_class = str(usage.neighbour_class)
-        if own_class == other_class:
-            subject = f"`{name}` had the neighbour's class, so its weight of {usage.weights['target-pod']}"
-            rival = f"the neighbour's {usage.weights['neighbour-pod']}"
+        usage = list_valid(shares, name)[0].usage
+        own, rival = (_name_weight(*weight) for weight in list_rival_weights(usage))
+        qos = f"was {usage.target_class}"
+        if usage.target_class == usage.neighbour_class:
+            qos = "had the neighbour's class"
+        share = f"{by_weight:.3f} of {count(shares.cpus, 'core')}"
+        cap_cores, cap = min(_list_caps(usage, _read_spec(attempt, name)), key=lambda cap: cap[0])
+        if cap_cores < by_weight:
+            result = f"the weights would allow it {share}, but {cap}"
+        elif usage.demand.fills_node:
+            result = f"the weights alone give it {share}"
         else:
-            subject = f"`{name}` was {own_class}, so {_name_weight(own_class, 'target-pod', usage.weights)}"
-            rival = _name_weight(other_class, "neighbour-pod", usage.weights)
+            result = f"the weights give it {share}, and more if the neighbour leaves a CPU idle"
         received = statistics.median(group_cores(shares)[name])
-        yield (
-            f"{subject} competed with {rival}: the weights alone give it {fair_share:.3f} of {shares.cpus} cores, "
-            f"and it received {received:.3f}."
-        )
+        sentence = f"{_name_pods([name], labels)} {qos}, so {own} competed with {rival}: {result}"
+        yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
 
 
-def _name_weight(qos: str, pod: str, weights: Mapping[str, str | None]) -> str:
-    """A Guaranteed pod has no slice of its own, and competes with those of the other classes."""
-    if qos == GUARANTEED:
-        return f"the Guaranteed pod's weight of {weights[pod]}"
-    return f"the {qos.lower()} slice's weight of {weights[qos.lower()]}"
+def _name_weight(cgroup: str, weight: str | None) -> str:
+    owners = {"target-pod": "its", "neighbour-pod": "the neighbour's"}
+    owner = owners.get(cgroup, f"the {cgroup} slice's")
+    return f"{owner} weight of {weight}"
 
 
-def _explain_eviction(evictions: Evictions, attempt: Reading) -> Iterator[str]:
+def _read_spec(attempt: Reading, name: str) -> JSON:
+    """Return the spec of a pod of the cpu stage as the API server stored it. It is empty if it cannot be read."""
+    try:
+        pods = parse_pod_list(attempt.raw().get(f"pods-1-{name}.json", ""))
+    except ParseError:
+        return {}
+    return next((dict(pod.spec) for pod in pods if pod.name == name), {})
+
+
+def _list_caps(usage: WindowUsage, spec: JSON) -> list[tuple[float, str]]:
+    """Return the cores beyond which a pod cannot go whatever its weight, each with a clause that says why."""
+    processes = usage.demand.target
+    subject = "its one busy process" if processes == 1 else f"its {processes} busy processes"
+    caps = [(float(processes), f"{subject} can use only {processes}")]
+    containers = spec.get("containers", [])
+    busy = containers[:1] if usage.demand.cgroup == "target-container" else containers
+    for owners in ([spec], busy):
+        limits = [get_limits(owner).get("cpu") for owner in owners]
+        if limits and None not in limits:
+            cores = float(sum(parse_quantity(str(limit)) for limit in limits))
+            caps.append((cores, f"its CPU limit is {cores:g}"))
+    return caps
+
+
+def _explain_eviction(evictions: Evictions, attempt: Reading, labels: Labels) -> Iterator[str]:
     orders = set(evictions.orders or ())
     if len(orders) != 1 or not evictions.models:
         return
     (order,) = orders
     by_name = {pod.name: pod for pod in evictions.repetitions[0].pods}
     pods = [by_name[name] for name in order]
-    names = {short: f"`{name}`" for name, short in evictions.pods.items()}
-    has_one_priority = len({pod.priority for pod in pods}) == 1
-    if "kubelet_source" in evictions.models and has_one_priority:
+    cases = {short: name for name, short in evictions.pods.items()}
+
+    def name_pods(chosen: Sequence[RankedPod]) -> str:
+        return _name_pods([cases[pod.name] for pod in chosen], labels)
+
+    follows_usage = "kubelet_source" in evictions.models
+    if follows_usage and len({pod.priority for pod in pods}) == 1 and len(pods) > 1:
         first, last = (f"{round(pod.above_request_bytes / MIB):+d} MiB" for pod in (pods[0], pods[-1]))
+        yield f"The kubelet evicted the pods in the order of their usage minus their request, from {first} to {last}."
+    tiers = {name: number for number, tier in enumerate(ranking.rank_by_class(pods)) for name in tier}
+    # For each pod that outlasted one of a better class, the first such pod.
+    late: dict[str, RankedPod] = {}
+    for earlier, later in itertools.combinations(pods, 2):
+        if tiers[later.name] < tiers[earlier.name]:
+            late.setdefault(later.name, earlier)
+    demoted = [pod for pod in pods if pod.name in late and pod.qos == BEST_EFFORT and pod.memory_request_bytes]
+    if demoted and follows_usage:
         yield (
-            f"The kubelet evicted {', '.join(names[name] for name in order)}, in the order of their usage minus their "
-            f"request, from {first} to {last}."
+            f"The empty block made {name_pods(demoted)} BestEffort. A ranking by QoS class would evict such a pod "
+            f"before {name_pods([late[demoted[0].name]])}, but the kubelet did not."
         )
-    tiers = ranking.rank_by_class(pods)
-    if len(tiers) > 1:
-        texts = [join_with_and([names[name] for name in order if name in tier]) for tier in tiers]
-        fit = "also fits" if "class_tiers" in evictions.models else "does not fit"
-        yield f"A ranking by QoS class would take {'; then '.join(texts)}. The measured order {fit} that."
+        yield "That is the surprise: the class changed, and the order did not."
+    elif late:
+        name, earlier = next(iter(late.items()))
+        yield f"A ranking by QoS class would have evicted {name_pods([by_name[name]])} before {name_pods([earlier])}."
+    elif len(set(tiers.values())) > 1:
+        yield f"The order {'also ' if follows_usage else ''}fits a ranking by QoS class."
 
 
-_EXPLAINERS: Mapping[str, Callable[[Any, Reading], Iterator[str]]] = {
+_EXPLAINERS: Mapping[str, Callable[[Any, Reading, Labels], Iterator[str]]] = {
     "class": _explain_class,
     "kernel": _explain_kernel,
     "quota": _explain_quota,

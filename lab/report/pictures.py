@@ -192,7 +192,8 @@ def render_files(analysis: Analysis) -> dict[str, bytes]:
 def render_file(analysis: Analysis, name: str, extension: str) -> bytes:
     """Render the picture of a stage, or that of the ``effects``."""
     comparison = analysis.group.tables.get(name)
-    title = analysis.stages[name].title if comparison else "What happens on each version"
+    subject = strip_markup(title_effects(analysis.claims))
+    title = analysis.stages[name].title if comparison else f"{subject} on each version"
     overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
     metadata = {"Date": None} if extension == "svg" else {"Software": None}
     buffer = io.BytesIO()

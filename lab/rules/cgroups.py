@@ -170,34 +170,3 @@ def parse_qos_from_path(path: str) -> str | None:
         return None
     innermost = max(matches, key=lambda match: match.start())
     return _CLASSES[innermost["tier"] or ""]
-
-
-def compute_fair_share(
-    cpus: float, tree: Mapping[str, tuple[float, Mapping[str, tuple[float, float]]]]
-) -> dict[str, dict[str, float]]:
-    """Return the cores that an ideal scheduler gives each pod in a two-level cgroup tree.
-
-    ``tree`` maps a slice to (weight, pods), and pods maps a name to (weight, demand in cores). Unused capacity goes to
-    siblings by weight. A Guaranteed pod is its own slice. Real weights apply per run queue, so measurements may differ.
-    """
-    slices = {}
-    for name, (weight, pods) in tree.items():
-        total_demand = sum(demand for _, demand in pods.values())
-        slices[name] = (weight, total_demand)
-    shares = _fill(cpus, slices)
-    return {name: _fill(shares[name], pods) for name, (_, pods) in tree.items()}
-
-
-def _fill(capacity: float, children: Mapping[str, tuple[float, float]]) -> dict[str, float]:
-    """Allocate capacity by water-filling. Sorting by demand per weight makes a single pass sufficient."""
-    demand_per_weight = {name: demand / weight for name, (weight, demand) in children.items()}
-    ordered = sorted(children, key=lambda name: demand_per_weight[name])
-    weights = {name: weight for name, (weight, _) in children.items()}
-    remaining = capacity
-    allocated: dict[str, float] = {}
-    for position, name in enumerate(ordered):
-        weight, demand = children[name]
-        remaining_weight = math.fsum(weights[other] for other in ordered[position:])
-        allocated[name] = min(demand, remaining * weight / remaining_weight)
-        remaining -= allocated[name]
-    return {name: allocated[name] for name in children}

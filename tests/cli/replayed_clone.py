@@ -115,7 +115,7 @@ class Clone:
         patch.setattr(children, "_Pickled", lambda function: function)
         # A bug report would ask the droplet for its logs.
         patch.setattr("lab.kubernetes.Kubernetes.collect_logs", lambda self, node, cluster: ())
-        patch.setattr("lab.nodes.ssh._open_socket", _refuse_ssh)
+        patch.setattr("lab.nodes.ssh.SshHost._open_socket", _refuse_ssh)
         patch.setattr(machines, "K3S_MIB", 0)
         artifacts = self.root / "artifacts"
         artifacts.mkdir()

@@ -80,6 +80,7 @@ def assert_article_is_beside_the_droplets(markdown, page):
     assert [row[1:] for row in rows if "in the article" in row[0]] == [
         ["BestEffort", "Guaranteed"],
         ["1000", "-"],
+        ["refuses it", "admits it"],
         ["14.3%", "99.8%"],
         ["unchanged", "unchanged"],
     ]
@@ -139,6 +140,8 @@ def test_after_the_readmes_run_on_droplets_every_command_shows_their_numbers_fir
     with_article = json.loads(lab("diff", "results/published.toml", "results", "--json"))
     assert find_ratios(with_article)["1.34",][1] == [affected]
     assert not any(row["reference"][1] for row in with_article["values"])
+
+    assert "the release of the lab" not in lab("diff", VERSIONS[1], LABELS[1])
 
     judged = lab("judge")
     assert judged.rindex("k3s-v1") < judged.index("upstream-v1")

@@ -9,7 +9,6 @@ from lab.rules.cgroups import (
     LINEAR,
     LOG_QUADRATIC,
     compute_cpu_max,
-    compute_fair_share,
     compute_linear_weight,
     compute_log_quadratic_weight,
     compute_memory_max,
@@ -211,56 +210,3 @@ def test_innermost_node_decides():
     )
     assert parse_qos_from_path(f"/{outer}/cri-containerd-1.scope/{inner}/cri-containerd-2.scope") == "Burstable"
     assert parse_qos_from_path(f"/{outer}/cri-containerd-1.scope/kubepods/pod7/x") == "Guaranteed"
-
-
-def test_article_shares_without_and_with_the_empty_block():
-    control = compute_fair_share(2, {"burstable": (63, {"ctl": (20, 1), "neighbour": (39, 2)}), "besteffort": (1, {})})
-    assert control["burstable"]["ctl"] == pytest.approx(0.678, abs=5e-4)
-    assert control["besteffort"] == {}
-    empty = compute_fair_share(2, {"burstable": (43, {"neighbour": (39, 2)}), "besteffort": (1, {"emp": (1, 1)})})
-    assert empty["besteffort"]["emp"] == pytest.approx(0.045, abs=5e-4)
-    assert empty["burstable"]["neighbour"] == pytest.approx(2 - 2 / 44)
-
-
-def test_unused_cpu_of_a_slice_goes_to_its_siblings():
-    shares = compute_fair_share(4, {"small": (100, {"idle": (1, 0.5)}), "large": (1, {"busy": (1, 4)})})
-    assert shares == {"small": {"idle": 0.5}, "large": {"busy": 3.5}}
-
-
-def test_unused_cpu_of_a_pod_goes_to_its_siblings():
-    shares = compute_fair_share(3, {"one": (7, {"a": (10, 0.25), "b": (5, 9), "c": (5, 1)})})
-    assert shares == {"one": {"a": 0.25, "b": 1.75, "c": 1.0}}
-
-
-def test_idle_machine_gives_everyone_their_demand():
-    tree = {"a": (1, {"x": (1, 0.3)}), "b": (9999, {"y": (1, 0.4), "z": (3, 0.0)})}
-    assert compute_fair_share(2, tree) == {"a": {"x": 0.3}, "b": {"y": 0.4, "z": 0.0}}
-
-
-PODS = st.dictionaries(
-    st.sampled_from("pqrs"),
-    st.tuples(st.integers(1, 10000), st.integers(0, 400).map(lambda n: n / 100)),
-    max_size=4,
-)
-
-
-@given(
-    st.integers(1, 8),
-    st.dictionaries(st.sampled_from("abc"), st.tuples(st.integers(1, 10000), PODS), max_size=3),
-)
-def test_share_is_work_conserving_and_fair(cpus, tree):
-    shares = compute_fair_share(cpus, tree)
-    demand = 0
-    for _, pods in tree.values():
-        demand += sum(pod_demand for _, pod_demand in pods.values())
-    allocated = sum(sum(cores.values()) for cores in shares.values())
-    assert allocated == pytest.approx(min(cpus, demand))
-    for name, (_, pods) in tree.items():
-        assert set(shares[name]) == set(pods)
-        per_weight = [
-            (shares[name][pod] / weight, shares[name][pod] >= pod_demand - 1e-9)
-            for pod, (weight, pod_demand) in pods.items()
-        ]
-        unsatisfied_rates = [rate for rate, satisfied in per_weight if not satisfied]
-        for rate, _ in per_weight:
-            assert all(rate <= other * (1 + 1e-6) for other in unsatisfied_rates)

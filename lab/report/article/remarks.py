@@ -19,7 +19,7 @@ RULE = (
     f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
     f"or by {SHARE_NOISE * 100:.0f} percentage points; all else in this table must be equal."
 )
-STAGE_TABLES = "In the tables of the stages, a remark marks a value that disagrees with `published.toml`."
+STAGE_TABLES = "In the tables of the stages, a remark gives the value of `published.toml` unless it is identical."
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {
     "vcpus": "number of CPUs",

@@ -45,7 +45,8 @@ def list_sentences(analysis: Analysis) -> list[str]:
 
     Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
     """
-    results = _list_results(analysis)
+    counted = [attempt for attempt in analysis.group.attempts if attempt.is_counted and not attempt.quick]
+    results = list_results(analysis, counted)
     digests = {claim.digest for finding in article.FINDINGS for claim in article.list_claims(finding)}
     has_own_pods = not any(article_values.has_same_pods(analysis.group.tables[result.stage]) for result in results)
     if has_own_pods or digests.isdisjoint(claim.digest for claim in analysis.claims):
@@ -76,9 +77,9 @@ def list_sentences(analysis: Analysis) -> list[str]:
     return sentences
 
 
-def _list_results(analysis: Analysis) -> list[Result]:
-    counted = [attempt for attempt in analysis.group.attempts if attempt.is_counted and not attempt.quick]
-    attempts = {(attempt.stage, attempt.cell): attempt for attempt in counted}
+def list_results(analysis: Analysis, readings: Sequence[Reading]) -> list[Result]:
+    """Return what these attempts say about each finding, in the cells that have the bug or its fix."""
+    attempts = {(attempt.stage, attempt.cell): attempt for attempt in readings}
     cells = [cell for cell in analysis.ordered_cells if article.has_bug(cell) or article.has_fix(cell)]
     results = []
     for finding in article.FINDINGS:

@@ -16,6 +16,7 @@ from lab.core import markdown
 from lab.report import pictures
 from lab.report.analysis import PLACEHOLDER, Analysis, format_value
 from lab.report.frames import list_values
+from lab.report.opening import format_title
 from lab.report.summary.blocks import Chart
 from lab.report.summary.layout import lay_out, unlink
 from lab.report.versions import name_exactly
@@ -81,7 +82,7 @@ def render(analyses: Sequence[Analysis], result_grid: ResultGrid[Reading], notes
         placeholder=PLACEHOLDER,
         raw=RawLines(),
     )
-    return _render_document((analyses[0].heading or analyses[0].title()) if analyses else "No results yet", body)
+    return _render_document((analyses[0].heading or format_title(analyses[0])) if analyses else "No results yet", body)
 
 
 def _render_picture(chart: Chart, width: int) -> Markup:

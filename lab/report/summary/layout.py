@@ -18,6 +18,7 @@ from lab.report.article.findings import list_findings
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
 from lab.report.omissions import describe_omissions, suggest_missing
+from lab.report.opening import format_title
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
     Block,
@@ -70,10 +71,11 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     superseded = [other for other in others if other.group.origin == first.group.origin]
     elsewhere = others[len(superseded) :]
 
-    yield Heading(1, first.heading or first.title())
+    title = format_title(first)
+    yield Heading(1, first.heading or title)
     if subject := article.get_subject(first.claims):
         yield Code("yaml", subject)
-    yield from _lay_out_answer(first, is_in_title=not first.heading)
+    yield from _lay_out_answer(first, title, is_in_title=not first.heading)
     yield from _say([article_remarks.describe_cause(first)])
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
@@ -107,7 +109,7 @@ def unlink(notes: str) -> str:
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     yield Heading(level, analysis.describe_run())
-    yield from _lay_out_answer(analysis, is_in_title=False)
+    yield from _lay_out_answer(analysis, analysis.title(), is_in_title=False)
     if analysis.group.is_superseded:
         yield from _say([analysis.describe_release()], "soft")
     yield from _lay_out_overview(analysis, [], is_first=False)
@@ -116,11 +118,12 @@ def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     )
 
 
-def _lay_out_answer(analysis: Analysis, *, is_in_title: bool) -> Iterator[Block]:
-    answer = "" if is_in_title else f"**{_end_sentence(analysis.title())}** "
-    # The first headline of the first stage is the title.
+def _lay_out_answer(analysis: Analysis, title: str, *, is_in_title: bool) -> Iterator[Block]:
+    """Yield the title unless the heading has it, and what the headlines of the first stage add to it."""
+    answer = "" if is_in_title else f"**{_end_sentence(title)}** "
     headlines = next(iter(analysis.headlines.values()), [])
-    lead = " ".join(map(_end_sentence, headlines[1:]))
+    additions = [headline.removeprefix(title).removeprefix(".").strip() for headline in headlines]
+    lead = " ".join(map(_end_sentence, filter(None, additions)))
     if answer or lead:
         yield Paragraph(answer + lead, "lead")
 
@@ -200,7 +203,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         yield Heading(level, title, name if is_first else "")
         if name != answering_stage:
             yield from _say(analysis.headlines.get(name, []))
-        yield from _say(explain_stage(comparison))
+        yield from _say(explain_stage(comparison, analysis.labels))
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
         for caption, line in quote_rankings(comparison):
             yield from (Paragraph(caption, "soft caption"), Code("text", line))

@@ -144,11 +144,11 @@ def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
     for name, cores in group_cores(shares).items():
         median = statistics.median(cores) if cores else None
         label = labels.get(name, name)
-        fair_share = compute_fair_share(shares, name)
+        by_weight = compute_share_by_weight(shares, name)
         entries += [
             Entry((label, "cores received, median"), format_range([median], "{:.3f}"), subject=_name_cores(name)),
             Entry((label, "cores received, range"), format_range(cores, "{:.3f}")),
-            Entry((label, "cores by cpu.weight alone"), format_range([fair_share], "{:.3f}")),
+            Entry((label, "cores by cpu.weight alone"), format_range([by_weight], "{:.3f}")),
         ]
         if name == shares.compare[-1] and len(shares.compare) > 1:
             ratio = format_range([compute_ratio(shares)], "{:.1%}")
@@ -183,29 +183,29 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
     return format_range(totals, "{:.2f}")
 
 
-def compute_fair_share(shares: Shares, pod: str) -> float | None:
-    """Return the cores that an ideal scheduler would give the pod, from the weights in its first valid window."""
+def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:
+    """Return the cgroups that compete for the CPU in a window, the pod's first, with their ``cpu.weight``.
+
+    Pods of one QoS class compete with each other: ``[("target-pod", "20"), ("neighbour-pod", "39")]``. Otherwise their
+    slices do, such as ``besteffort`` and ``burstable``. A Guaranteed pod has no slice, and competes with those.
+    """
+    rivals = []
+    for pod, qos in (("target-pod", usage.target_class), ("neighbour-pod", usage.neighbour_class)):
+        competes_itself = usage.target_class == usage.neighbour_class or qos == cgroups.GUARANTEED
+        cgroup = pod if competes_itself else str(qos).lower()
+        rivals.append((cgroup, usage.weights.get(cgroup)))
+    return rivals
+
+
+def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
+    """Return the cores that the weights give a pod if it and its neighbour could both use every CPU."""
     window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
-    names = ("burstable", "besteffort", "target-pod", "neighbour-pod")
-    weight = {}
-    for name in names:
-        text = window.usage.weights.get(name)
-        if text is not None:
-            weight[name] = float(text)
-    if len(weight) < len(names):
+    (_, own), (_, rival) = list_rival_weights(window.usage)
+    if own is None or rival is None:
         return None
-    usage = window.usage
-    neighbour_cores = shares.cpus if usage.demand.fills_node else usage.demand.neighbour
-    roles = {"target": (usage.target_class, usage.demand.target), "neighbour": (usage.neighbour_class, neighbour_cores)}
-    tree: dict[str, tuple[float, dict[str, tuple[float, float]]]] = {}
-    for role, (qos, cores) in roles.items():
-        parent = f"{role}-pod" if qos == cgroups.GUARANTEED else str(qos).lower()
-        _, members = tree.setdefault(parent, (weight[parent], {}))
-        members[role] = (weight[f"{role}-pod"], float(cores))
-    parts = cgroups.compute_fair_share(float(shares.cpus), tree)
-    return next(pods["target"] for pods in parts.values() if "target" in pods)
+    return shares.cpus * float(own) / (float(own) + float(rival))
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:

@@ -92,7 +92,7 @@ def test_every_finding_has_the_articles_value_for_its_minor_version(readings):
 def test_both_reports_say_what_differs(readings, report):
     top = report.render(*analyse(readings)).partition("<details>")[0]
     assert "14.3%" in top
-    assert f"16 of 17 compared. There is a difference in {CPU} (1.34)." in top
+    assert f"20 of 21 compared. There is a difference in {CPU} (1.34)." in top
     assert "19.5" not in top
     assert "the distribution (upstream instead of k3s), the provider (local instead of digitalocean)" in top
     assert "v1.35.12 with the article's v1.35.9." in top

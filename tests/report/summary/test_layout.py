@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 from markdown_it import MarkdownIt
-from rich.cells import cell_len
 
 from lab.claims import history
 from lab.core.model import Environment, Verdict
@@ -18,6 +17,7 @@ from lab.report.ending.news import News
 from lab.report.explanations import explain_stage
 from lab.report.page import html as page
 from lab.report.summary import markdown
+from lab.report.tables.pivot import build_grids
 from lab.results.grid import build_grid
 from lab.results.reading import read_all
 from tests.conftest import ROOT
@@ -100,7 +100,7 @@ def test_a_stage_that_only_another_kind_has_is_not_called_unmeasured(measured):
 
 @pytest.mark.matrix
 @pytest.mark.parametrize(("stage", "version"), [("cpu", "v1.34.12"), ("class", "v1.36.5"), ("", "")])
-def test_the_five_rows_never_wrap(reference, stage, version):
+def test_the_five_rows_keep_their_labels(reference, stage, version):
     readings = [
         replace(reading, run_id="new") if (reading.stage, reading.cell.label) == (stage, version) else reading
         for reading in reference
@@ -109,32 +109,76 @@ def test_the_five_rows_never_wrap(reference, stage, version):
 
     ((header, rows),) = build_effects_tables(analysis, News(run_id="new"))
 
-    widths = [
-        max(cell_len(line) for text in column for line in text.split("\n"))
-        for column in zip(header, *rows, strict=True)
-    ]
-    assert sum(widths) + 2 * (len(widths) - 1) <= 80
+    assert header[:2] == ["Stage", "A pod with resources: {}"]
     assert [row[0] for row in rows] == ["class", "kernel", "quota", "cpu", "eviction"]
-    assert ("A pod with resources: {}" in header) == (stage != "cpu")
+
+
+@pytest.mark.parametrize("versions", [VERSIONS, None], ids=["a column of its own", "a merged column"])
+def test_a_rerun_with_another_value_keeps_the_labels_and_has_both_values_in_the_footnote(reference, versions):
+    earlier = pick(reference, "cpu", "v1.37.1")
+    again = replace(earlier, run_id="new", view={**earlier.view, "ratio": 0.953})
+    readings = [again if reading is earlier else reading for reading in reference]
+    (analysis,), _ = analyse([reading for reading in readings if not versions or reading.cell.label in versions])
+    news = News(run_id="new", comparable={again.path: earlier})
+
+    ((_, rows),) = build_effects_tables(analysis, news)
+
+    assert rows[3][1] == "CPU, relative to a pod without it"
+    assert rows[3][-1] == ("✅ 95.3% *" if versions else "✅ 95.3 to 99.1% *")
+    assert news.list_footnotes(analysis)[1] == "CPU, relative to a pod without it: 95.3% on v1.37.1, was 102.7%."
 
 
 @pytest.mark.parametrize(
     ("stage", "words"),
     [
-        ("class", "read only that block, and stored BestEffort"),
+        ("class", "The kubelet read that class from the pod's status"),
         ("kernel", "which gives 937"),
-        ("quota", "counted `be`, `emp-burstable` and `emp-guaranteed` against it"),
+        ("quota", 'refused the pods "no requests", "Burstable, with resources: {}" and "Guaranteed, with'),
         ("cpu", "the besteffort slice's weight of 1 competed with the burstable slice's weight of 43"),
-        ("eviction", "`evict-be`, `evict-emp` and `evict-gua-emp`; then `evict-ctl`; then `evict-gua-ctl`"),
+        ("eviction", "the class changed, and the order did not"),
     ],
 )
 def test_each_stage_explains_its_result(measured, stage, words):
     (analysis,), _ = analyse(measured)
 
-    sentences = explain_stage(analysis.group.tables[stage])
+    sentences = explain_stage(analysis.group.tables[stage], analysis.labels)
 
     assert 2 <= len(sentences) <= 3
     assert words in " ".join(sentences)
+
+
+@pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
+def test_a_pod_that_a_sentence_names_is_in_the_open_table_below_it(measured, stage):
+    (analysis,), _ = analyse(measured)
+    text = " ".join(explain_stage(analysis.group.tables[stage], analysis.labels))
+    shown = str([grid.to_text() for grid in build_grids(analysis, stage)["main"]])
+
+    labels = re.findall(r'"(.+?)"', text)
+
+    assert labels
+    assert [label for label in labels if label not in shown] == []
+    assert [name for name in analysis.labels if f"`{name}`" in text] == []
+
+
+def test_a_share_that_the_processes_cap_is_not_attributed_to_the_weights(measured):
+    reading = pick(measured, "cpu")
+    (analysis,), _ = analyse([replace(reading, observation=replace(reading.observation, cpus=4))])
+
+    control, _ = explain_stage(analysis.group.tables["cpu"], {})
+
+    assert "the weights would allow it 1.356 of 4 cores, but its one busy process can use only 1" in control
+
+
+def test_a_share_that_a_limit_caps_is_not_attributed_to_the_weights(measured, monkeypatch):
+    reading = pick(measured, "cpu")
+    raw = dict(reading.raw())
+    raw["pods-1-cpu-ctl.json"] = raw["pods-1-cpu-ctl.json"].replace('"cpu": "1"', '"cpu": "550m"')
+    (analysis,), _ = analyse([reading])
+    monkeypatch.setattr(type(reading), "raw", lambda self: raw)
+
+    control, _ = explain_stage(analysis.group.tables["cpu"], {})
+
+    assert "the weights would allow it 0.678 of 2 cores, but its CPU limit is 0.55" in control
 
 
 def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(measured):
@@ -144,7 +188,7 @@ def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(measured)
     observation = replace(reading.observation, pods={**reading.observation.pods, "ctl-burstable": edited})
     (analysis,), _ = analyse([replace(reading, observation=observation)])
 
-    assert "Burstable" not in " ".join(explain_stage(analysis.group.tables["kernel"]))
+    assert "Burstable" not in " ".join(explain_stage(analysis.group.tables["kernel"], {}))
 
 
 def test_a_control_pod_does_not_explain_an_unexpected_class(measured):
@@ -152,7 +196,7 @@ def test_a_control_pod_does_not_explain_an_unexpected_class(measured):
     pods = pick(measured, "class", VERSIONS[1]).observation.pods
     (analysis,), _ = analyse([replace(reading, observation=replace(reading.observation, pods=pods))])
 
-    assert explain_stage(analysis.group.tables["class"]) == []
+    assert explain_stage(analysis.group.tables["class"], {}) == []
 
 
 def test_the_advice_of_the_article_needs_no_notes_and_yields_to_them(measured):

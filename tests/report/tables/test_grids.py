@@ -8,8 +8,9 @@ import pytest
 
 from lab.claims import history
 from lab.experiment.loading import read_experiment
-from lab.report.analysis import build_analyses, format_answer
+from lab.report.analysis import build_analyses
 from lab.report.ending import tables as terminal
+from lab.report.opening import format_opening
 from lab.report.page import html as page
 from lab.report.summary import markdown as summary
 from lab.report.tables.grids import split
@@ -183,7 +184,7 @@ def test_terminal_tables_are_split_so_that_no_word_breaks(readings):
 @pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
 @pytest.mark.parametrize("label", ["v1.34.12", "v1.37.1", "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"])
 def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings, stage, label):
-    answer = format_answer(
+    answer = format_opening(
         find([reading for reading in readings if (reading.stage, reading.cell.label) == (stage, label)])
     )
     assert "resources: {}" in answer

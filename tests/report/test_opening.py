@@ -6,12 +6,13 @@ import pytest
 
 from lab.claims import history
 from lab.claims.language import EffectRow, parse_claims
+from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.experiment.loading import read_experiment
-from lab.report.analysis import build_analyses, format_answer
+from lab.report.analysis import build_analyses
 from lab.report.ending import tables as terminal
-from lab.report.ending.opening import format_opening
 from lab.report.ending.result_line import describe_result
+from lab.report.opening import format_opening, format_title
 from lab.report.summary import remarks
 from lab.results.reading import read_all
 from lab.results.store import Store
@@ -59,23 +60,63 @@ def test_the_line_of_a_stage_names_the_gates_too(readings):
     assert describe_result(reading, CLAIMS.claims, {}).endswith(f"held. {FIX_OFF_OPENING}")
 
 
-@pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED]], ids=len)
-def test_it_otherwise_opens_like_the_summary(readings, labels):
+@pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED], [FIXED, FIX_OFF]], ids=str)
+def test_the_terminal_and_the_summary_open_with_the_same_sentence(readings, labels):
     analysis = find(readings, *labels)
-    assert format_opening(analysis) == format_answer(analysis)
+    assert format_opening(analysis) == f"{strip_markup(format_title(analysis))}."
+
+
+def measure_on_two_kinds(readings, local, remote):
+    """Return the analysis of the user's local results, beside those of a droplet."""
+    chosen = [replace(reading, is_reference=False) for reading in readings if reading.cell.label in (local, remote)]
+    for position, reading in enumerate(chosen):
+        if reading.cell.label == remote:
+            facts = {**reading.environment.must_agree, "provider": "digitalocean"}
+            chosen[position] = replace(reading, environment=replace(reading.environment, must_agree=facts))
+    analyses = build_analyses(group_attempts(chosen, EXPERIMENT), CLAIMS.claims, EXPERIMENT)
+    return next(analysis for analysis in analyses if analysis.group.facts["provider"] == "local")
+
+
+def test_the_bug_on_another_kind_of_node_comes_before_good_news(readings):
+    title = format_title(measure_on_two_kinds(readings, FIXED, AFFECTED))
+    assert title.startswith("On Kubernetes 1.34 an empty")
+    assert title.endswith("BestEffort, on digitalocean nodes")
+
+
+def test_a_finding_that_another_kind_of_node_has_falsified_comes_before_the_bug(readings):
+    changed = change(readings, FIX_OFF, "quota-empty-block", Verdict.FALSIFIED)
+    assert format_title(measure_on_two_kinds(changed, AFFECTED, FIX_OFF)) == (
+        "On Kubernetes 1.37 with the fix off the article's finding about the quota's answer was not reproduced, "
+        "on digitalocean nodes"
+    )
+
+
+def test_the_reference_does_not_speak_for_a_user_with_current_results(readings):
+    own = [replace(reading, is_reference=False) for reading in readings if reading.cell.label == FIXED]
+    groups = [*group_attempts(own, EXPERIMENT), find(readings, AFFECTED).group]
+    analysis, _ = build_analyses(groups, CLAIMS.claims, EXPERIMENT)
+    assert format_title(analysis).startswith("On Kubernetes 1.37 a pod")
+
+
+def test_the_headline_of_an_earlier_claim_file_is_cut_to_one_sentence(readings):
+    claims = [replace(claim, headline=f"{claim.headline} Pods keep their class.") for claim in CLAIMS.claims]
+    assert format_title(find(readings, FIXED, claims=claims)).endswith("its containers ask for")
 
 
 @pytest.mark.parametrize(("verdict", "ratio"), [(Verdict.MISSED, 0.74), (Verdict.FALSIFIED, 0.12)])
 def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, verdict, ratio):
     changed = change(readings, FIXED, "cpu-equal", verdict, ratio=ratio)
+    falsified = "On Kubernetes 1.37 the article's finding about the share of CPU was not reproduced."
+    is_falsified = verdict is Verdict.FALSIFIED
 
-    assert format_opening(find(changed, FIXED, FIX_OFF)) == FIX_OFF_OPENING
-    assert format_opening(find(changed, FIXED)) == ""
+    assert format_opening(find(changed, FIXED, FIX_OFF)) == (falsified if is_falsified else FIX_OFF_OPENING)
+    assert format_opening(find(changed, FIXED)) == (falsified if is_falsified else "")
+    assert "ask for" not in format_title(find(changed, FIXED))
     assert "cpu" not in find(changed, FIXED).headlines
 
 
 def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
-    changed = change(readings, AFFECTED, "class-empty-block", Verdict.FALSIFIED)
+    changed = change(readings, AFFECTED, "class-empty-block", Verdict.UNKNOWN)
     analysis = find(changed, AFFECTED, FIXED)
     assert analysis.headlines["kernel"][0].startswith("On 1.34")
     assert "1.34" in format_opening(analysis)
