@@ -10,7 +10,6 @@ from lab.report.reruns import advise_reruns, plan_missing, read_sampling
 from lab.results.choice import Candidate, Stored, format_attempt, get_facts, get_position, rank
 from lab.results.edits import name_edits
 from lab.results.grid import ResultGrid
-from lab.results.identity.compare import name_inputs
 from lab.results.standing import State
 from lab.results.store import QUICK_RUN
 from lab.results.tables import name_kind
@@ -39,15 +38,15 @@ def describe_gaps(grid: ResultGrid[Stored]) -> list[str]:
 
 
 def suggest_missing(grid: ResultGrid[Stored]) -> list[str]:
-    """Return the sentences of a report about the gaps, and about the command for all that needs a run."""
+    """Return the sentences of a report about the values that it lacks, and the command for all that needs a run."""
     reruns = plan_missing(grid)
     advice = [f"To measure what is missing, {advise_reruns(reruns, missing=True)}"] if reruns else []
-    return describe_gaps(grid) + advice
+    return _describe_set_aside(grid) + describe_gaps(grid) + advice
 
 
 def describe_omissions(grid: ResultGrid[Stored]) -> list[str]:
     """Return sentences about the attempts that no table shows because of their inputs or their stages."""
-    texts = [*_describe_trials(grid), _describe_undone(grid), _describe_set_aside(grid)]
+    texts = [*_describe_trials(grid), _describe_undone(grid)]
     if stages := grid.removed_stages:
         texts.append(f"Stored, but not among the experiment's stages: {', '.join(stages)}.")
     if grid.unknown:
@@ -81,12 +80,13 @@ def _describe_undone(grid: ResultGrid[Stored]) -> str:
     return f"Earlier results of {stages} fit today's files, so they replace {attempts} with other inputs."
 
 
-def _describe_set_aside(grid: ResultGrid[Stored]) -> str:
+def _describe_set_aside(grid: ResultGrid[Stored]) -> list[str]:
     if not grid.set_aside:
-        return ""
-    first, *others = sorted({name_inputs([name]) for _, names in grid.set_aside for name in names})
-    named = f"{first} and {len(others)} more" if others else first
-    return f"Set aside: {count(len(grid.set_aside), 'attempt')} of the reference with other inputs ({named})."
+        return []
+    attempts = [attempt for attempt, _ in grid.set_aside]
+    inputs = [name for _, names in grid.set_aside for name in names]
+    edits = name_edits(inputs, attempts, grid.experiment)
+    return [f"Not shown: {count(len(attempts), 'attempt')} of the reference with other inputs ({edits})."]
 
 
 def describe_mixed(grid: ResultGrid[Stored]) -> list[str]:

@@ -140,8 +140,8 @@ def test_a_diff_of_a_whole_folder_names_each_kind_of_node_that_it_leaves_out(clo
 @pytest.mark.exhaustive
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
-    assert "Set aside: 5 attempts of the reference with other inputs (--reps)." in lab(capfd, "summary")
-    assert "5 attempts of the reference" in (clone / "results/summary.md").read_text()
+    assert "attempts of the reference" not in lab(capfd, "summary")
+    assert "5 attempts of the reference with other inputs (--reps)." in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")
     assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
