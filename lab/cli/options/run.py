@@ -126,7 +126,10 @@ class Flags:
     keep: Annotated[
         Literal["never", "failed", "always"],
         typer.Option(
-            "--keep", metavar="WHEN", help="Keep nodes for eight hours: never, failed or always.", rich_help_panel=NODES
+            "--keep",
+            metavar="WHEN",
+            help="Keep nodes until you delete them with `lab down`: never, failed or always.",
+            rich_help_panel=NODES,
         ),
     ] = "never"
     distro: Annotated[
