@@ -208,7 +208,7 @@ def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Ce
     def agree(first: Mapping[Key, Entry], second: Mapping[Key, Entry]) -> bool:
         if first.keys() != second.keys():
             return False
-        return all(first[key].agrees_with(second[key]) for key in first)
+        return all(first[key].agrees_with(second[key]) and _share_remark(first[key], second[key]) for key in first)
 
     groups: list[list[Cell]] = []
     for cell, entries in by_cell.items():
@@ -219,6 +219,12 @@ def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Ce
         else:
             groups.append([cell])
     return groups
+
+
+def _share_remark(first: Entry, second: Entry) -> bool:
+    """Published numbers merge into a range, but a remark such as "BestEffort or Burstable" would hide a difference."""
+    texts = {point for point in (*first.published, *second.published) if isinstance(point, str)}
+    return len(texts) < 2 or first.published == second.published
 
 
 def _separate_gates(groups: Sequence[Sequence[Cell]]) -> list[list[Cell]]:

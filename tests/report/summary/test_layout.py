@@ -181,6 +181,16 @@ def test_a_share_that_a_limit_caps_is_not_attributed_to_the_weights(measured, mo
     assert "the weights would allow it 0.678 of 2 cores, but its CPU limit is 0.55" in control
 
 
+def test_versions_for_which_the_article_has_different_classes_do_not_share_a_column(measured):
+    fixed = pick(measured, "class", VERSIONS[1])
+    (analysis,), _ = analyse([replace(pick(measured, "class"), observation=fixed.observation), fixed])
+
+    grid = build_grids(analysis, "class")["main"][0]
+
+    remarks = {entry.format_difference() for _, entries in grid.iter_rows() for entry in entries}
+    assert remarks == {"", "BestEffort"}
+
+
 def test_a_score_that_the_formula_does_not_give_is_not_explained_by_it(measured):
     reading = pick(measured, "kernel")
     pod = reading.observation.pods["ctl-burstable"]
