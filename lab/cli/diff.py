@@ -108,11 +108,11 @@ def diff(
 
 
 def _format_other_diffs(names: Sequence[str], sides: Sequence[Side], options: Sequence[str]) -> list[str]:
-    """Return the commands that compare each cell that one side has left out with the other side."""
-    first, second = map(shlex.quote, names)
+    """Return the commands that compare each kind of node that one side has left out with the other side."""
+    first, second = names
     pairs = [(name, second) for name in sides[0].left_out]
     pairs += [(first, name) for name in sides[1].left_out]
-    return [printable(" ".join(["lab diff", *pair, *map(shlex.quote, options)])) for pair in pairs]
+    return [printable(shlex.join(["lab", "diff", *pair, *options])) for pair in pairs]
 
 
 def _locate_other_changes(experiment: Experiment) -> Path | None:

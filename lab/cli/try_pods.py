@@ -44,7 +44,7 @@ def try_pod(
         list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
-    keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster for eight hours, to work in.")] = False,
+    keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster until you delete it, to work in.")] = False,
     results: Annotated[
         Path | None,
         typer.Option("--results", help="Keep the results here, with the dry runs in _objects/."),

@@ -64,7 +64,7 @@ def _explain_class(node: NodeSnapshot, attempt: Reading, labels: Labels) -> Iter
     names = [name for name in with_block or specs if classify(specs[name], node.behaviour) == classes[name]]
     if not names:
         return
-    name = names[-1]
+    name = names[-1] if with_block else names[0]
     stored = f"The API server stored {classes[name]} for {_name_pods([name], labels)}"
     without_block = classify({key: value for key, value in specs[name].items() if value != {}}, node.behaviour)
     is_changed = without_block != classes[name]
@@ -90,7 +90,8 @@ def _explain_kernel(node: NodeSnapshot, attempt: Reading, labels: Labels) -> Ite
             score = pod.containers[0].oom_score_adj
             if score == cgroups.compute_oom_score_adj(pod.cgroup_class, request, memory_bytes):
                 example = (request, name, score)
-                examples[pod.cgroup_class] = max(examples.get(pod.cgroup_class, example), example)
+                earlier = examples.get(pod.cgroup_class, example)
+                examples[pod.cgroup_class] = max(earlier, example, key=lambda entry: entry[0])
     if BURSTABLE in examples:
         request, name, score = examples[BURSTABLE]
         if score == 1000 - 1000 * request // memory_bytes:
@@ -126,7 +127,7 @@ def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[s
         if by_weight is None:
             continue
         usage = list_valid(shares, name)[0].usage
-        own, rival = (_name_weight(*weight) for weight in list_rival_weights(usage))
+        own_weight, rival_weight = (_name_weight(*weight) for weight in list_rival_weights(usage))
         qos = f"was {usage.target_class}"
         if usage.target_class == usage.neighbour_class:
             qos = "had the neighbour's class"
@@ -139,7 +140,7 @@ def _explain_cpu(shares: Shares, attempt: Reading, labels: Labels) -> Iterator[s
         else:
             result = f"the weights give it {share}, and more if the neighbour leaves a CPU idle"
         received = statistics.median(group_cores(shares)[name])
-        sentence = f"{_name_pods([name], labels)} {qos}, so {own} competed with {rival}: {result}"
+        sentence = f"{_name_pods([name], labels)} {qos}, so {own_weight} competed with {rival_weight}: {result}"
         yield f"{sentence[0].upper()}{sentence[1:]}, and it received {received:.3f}."
 
 
@@ -198,7 +199,7 @@ def _explain_eviction(evictions: Evictions, attempt: Reading, labels: Labels) ->
     demoted = [pod for pod in pods if pod.name in late and pod.qos == BEST_EFFORT and pod.memory_request_bytes]
     if demoted and follows_usage:
         yield (
-            f"The empty block made {name_pods(demoted)} BestEffort. A ranking by QoS class would evict such a pod "
+            f"The empty block made {name_pods(demoted)} BestEffort. A ranking by QoS class would evict every such pod "
             f"before {name_pods([late[demoted[0].name]])}, but the kubelet did not."
         )
         yield "That is the surprise: the class changed, and the order did not."

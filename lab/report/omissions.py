@@ -38,10 +38,10 @@ def describe_gaps(grid: ResultGrid[Stored]) -> list[str]:
 
 
 def suggest_missing(grid: ResultGrid[Stored]) -> list[str]:
-    """Return the sentences of a report about the values that it lacks, and the command for all that needs a run."""
+    """Return the sentences of a report about the gaps, and about the command for all that needs a run."""
     reruns = plan_missing(grid)
     advice = [f"To measure what is missing, {advise_reruns(reruns, missing=True)}"] if reruns else []
-    return _describe_set_aside(grid) + describe_gaps(grid) + advice
+    return describe_gaps(grid) + advice
 
 
 def describe_omissions(grid: ResultGrid[Stored]) -> list[str]:
@@ -80,7 +80,8 @@ def _describe_undone(grid: ResultGrid[Stored]) -> str:
     return f"Earlier results of {stages} fit today's files, so they replace {attempts} with other inputs."
 
 
-def _describe_set_aside(grid: ResultGrid[Stored]) -> list[str]:
+def describe_set_aside(grid: ResultGrid[Stored]) -> list[str]:
+    """Return a sentence about the attempts of the reference that do not fit the user's inputs, if there are any."""
     if not grid.set_aside:
         return []
     attempts = [attempt for attempt, _ in grid.set_aside]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import product
 
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Verdict
@@ -29,11 +30,16 @@ def format_title(analysis: Analysis) -> str:
 def _choose_for_article(analysis: Analysis) -> str:
     """Return the worst news from any kind of node: a falsified finding, else the bug, else the first headline."""
     kinds = _list_current_kinds(analysis)
-    for describe in (_describe_falsified, _find_bad_news):
-        for kind in kinds:
-            if sentence := describe(kind):
-                return select_first_sentence(sentence) + _name_source(kind, analysis)
-    return _choose_headline(analysis)
+    for kind in kinds:
+        if sentence := _describe_falsified(kind):
+            return sentence + _name_source(kind, analysis)
+    # Another kind of node may have failed on the same version, which does not take back what this one has shown.
+    for views in (kinds, [replace(kind, others=()) for kind in kinds]):
+        if found := _find_bad_news(views):
+            kind, headline = found
+            return select_first_sentence(headline) + _name_source(kind, analysis)
+    shown = [kind for kind in kinds if kind.group.origin == analysis.group.origin]
+    return _choose_headline(shown[0] if shown else analysis)
 
 
 def _list_current_kinds(analysis: Analysis) -> list[Analysis]:
@@ -43,8 +49,10 @@ def _list_current_kinds(analysis: Analysis) -> list[Analysis]:
         tables = {stage: table for stage, table in group.tables.items() if not table.changes}
         if tables:
             groups.append(replace(group, tables=tables))
-    own = [group for group in groups if not group.is_reference]
-    return [replace(analysis, group=group, others=()) for group in own or groups]
+    groups = [group for group in groups if not group.is_reference] or groups
+    return [
+        replace(analysis, group=group, others=[other for other in groups if other is not group]) for group in groups
+    ]
 
 
 def _name_source(kind: Analysis, shown: Analysis) -> str:
@@ -67,6 +75,9 @@ def _describe_falsified(analysis: Analysis) -> str:
     versions = join_with_and([_name_versions(members, analysis) for members in by_gates.values()])
     stages = {result.stage for result in falsified}
     topics = [finding.topic for finding in article.FINDINGS if finding.stage in stages]
+    if all(map(article.has_fix, cells)):
+        subject = topics[0] if len(topics) == 1 else f"{len(topics)} findings"
+        return f"On Kubernetes {versions} the article's results with the fix were not reproduced for {subject}"
     if len(topics) == 1:
         return f"On Kubernetes {versions} the article's finding about {topics[0]} was not reproduced"
     return f"On Kubernetes {versions}, {len(topics)} findings of the article were not reproduced"
@@ -85,7 +96,8 @@ def _choose_headline(analysis: Analysis) -> str:
 
     That one may be good news about another value, so there is none if an effect is bad and a claim did not hold.
     """
-    if headline := _find_bad_news(analysis):
+    if found := _find_bad_news([analysis]):
+        _, headline = found
         return headline
     has_bad_effect = any(row.has_bad_value for row in analysis.effects(analysis.group.cells))
     if has_bad_effect and not analysis.has_only_held_claims:
@@ -93,14 +105,19 @@ def _choose_headline(analysis: Analysis) -> str:
     return "" if analysis.title() == analysis.count() else analysis.title()
 
 
-def _find_bad_news(analysis: Analysis) -> str:
-    """Return the first headline whose own effect is bad, even if only changed feature gates produce it."""
-    by_gates = group_pairs((cell.changes, cell) for cell in analysis.gated_cells)
-    gated = [replace(analysis, focus=cells) for cells in by_gates.values()]
-    for view in (analysis, *gated):
-        for claim in view.claims:
+def _find_bad_news(kinds: Sequence[Analysis]) -> tuple[Analysis, str] | None:
+    """Return the first claim's headline whose own effect is bad, with the first kind of node that shows it.
+
+    Cells with changed feature gates count if no others show a bad effect.
+    """
+    gated = []
+    for kind in kinds:
+        by_gates = group_pairs((cell.changes, cell) for cell in kind.gated_cells)
+        gated += [replace(kind, focus=cells) for cells in by_gates.values()]
+    for views in (kinds, gated):
+        for claim, view in product(views[0].claims if views else (), views):
             headline = view.write_headline(claim)
             effect = view.evaluate_effect(claim, view.list_supporting_cells(claim))
             if headline and effect and effect.has_bad_value:
-                return headline
-    return ""
+                return view, headline
+    return None

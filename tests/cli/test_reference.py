@@ -49,7 +49,7 @@ def measure(version, stage="class", *, results="results", started=LATER, engine=
         stage=stage,
         stamp=Stamp(inputs=shipped.stamp.inputs | dict(inputs)),
         environment=replace(shipped.environment, must_agree=facts),
-        run_id="mine",
+        run_id=more.pop("run_id", "mine"),
         quick=False,
         extra={key: value for key, value in shipped.extra.items() if key != "sources"},
         started=started,
@@ -129,12 +129,13 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 
 @pytest.mark.exhaustive
 def test_a_diff_of_a_whole_folder_names_each_kind_of_node_that_it_leaves_out(clone, capfd):
-    measure("v1.36.5", engine="kvm", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1", engine="kvm", started=BEFORE_THE_RELEASE, run_id="earlier")
     measure("v1.37.1")
+    shutil.copy(ROOT / "results/published.toml", clone / "results")
     _, _, other = lab(capfd, "diff", "results/published.toml", "results").partition("Not shown here")
     assert "kvm" in other
-    assert other.endswith("lab diff results/published.toml results:v1.36.5")
-    assert "kvm" in lab(capfd, "diff", "results/published.toml", "results:v1.36.5")
+    assert other.endswith("lab diff results/published.toml results:earlier")
+    assert "kvm" in lab(capfd, "diff", "results/published.toml", "results:earlier")
 
 
 @pytest.mark.exhaustive

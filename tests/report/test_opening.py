@@ -91,9 +91,15 @@ def test_a_finding_that_another_kind_of_node_has_falsified_comes_before_the_bug(
     )
 
 
+def test_the_first_claim_opens_whichever_kind_of_node_has_it(readings):
+    wanted = {(AFFECTED, "quota"), ("v1.36.5", "class")}
+    chosen = [reading for reading in readings if (reading.cell.label, reading.stage) in wanted]
+    assert "BestEffort, on digitalocean nodes" in format_title(measure_on_two_kinds(chosen, AFFECTED, "v1.36.5"))
+
+
 def test_the_reference_does_not_speak_for_a_user_with_current_results(readings):
-    own = [replace(reading, is_reference=False) for reading in readings if reading.cell.label == FIXED]
-    groups = [*group_attempts(own, EXPERIMENT), find(readings, AFFECTED).group]
+    measured = [replace(reading, is_reference=False) for reading in readings if reading.cell.label == FIXED]
+    groups = [*group_attempts(measured, EXPERIMENT), find(readings, AFFECTED).group]
     analysis, _ = build_analyses(groups, CLAIMS.claims, EXPERIMENT)
     assert format_title(analysis).startswith("On Kubernetes 1.37 a pod")
 
@@ -106,7 +112,7 @@ def test_the_headline_of_an_earlier_claim_file_is_cut_to_one_sentence(readings):
 @pytest.mark.parametrize(("verdict", "ratio"), [(Verdict.MISSED, 0.74), (Verdict.FALSIFIED, 0.12)])
 def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, verdict, ratio):
     changed = change(readings, FIXED, "cpu-equal", verdict, ratio=ratio)
-    falsified = "On Kubernetes 1.37 the article's finding about the share of CPU was not reproduced."
+    falsified = "On Kubernetes 1.37 the article's results with the fix were not reproduced for the share of CPU."
     is_falsified = verdict is Verdict.FALSIFIED
 
     assert format_opening(find(changed, FIXED, FIX_OFF)) == (falsified if is_falsified else FIX_OFF_OPENING)

@@ -87,7 +87,7 @@ class Side:
     origins: Sequence[str] = ()
     """Sentences that say who measured the values, when and where."""
     left_out: Sequence[str] = ()
-    """The arguments of `lab diff` that select the results of a folder's other kinds of node, quoted for a shell."""
+    """The arguments of `lab diff` that select the results of a folder's other kinds of node."""
 
     @property
     def is_reference(self) -> bool:

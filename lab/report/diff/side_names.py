@@ -23,6 +23,8 @@ Option = tuple[Side, Mapping[str, str]]
 def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Analysis]]) -> list[Side]:
     """Load results folders, ``[FOLDER:]VERSION[:GATES]`` or TOML files. ``read`` loads the analyses of a folder.
 
+    ``FOLDER:RUN`` stands for all results of a folder from the kind of node that a run has used.
+
     Each side is from the first environment that has it, unless the user has measured both in another one.
 
     For example, the user has measured 1.36 and 1.37 on local nodes, and later only 1.37 on a droplet. ``lab diff 1.36
@@ -64,6 +66,9 @@ def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Anal
         return [(load_published(Path(name)), {})]
     folder, selector = _split_folder(name)
     analyses = sorted(read(Path(folder) if folder else results), key=_rank_environment)
+    if of_run := [analysis.group.facts for analysis in analyses if _has_run(analysis, selector)]:
+        analyses = [analysis for analysis in analyses if analysis.group.facts == of_run[0]]
+        selector = ""
     named = list_named_cells(selector, _list_cells(analyses)) if selector else []
     options = []
     for first in analyses:
@@ -82,7 +87,8 @@ def _list_options(name: str, results: Path, read: Callable[[Path], Sequence[Anal
             others = _list_own_elsewhere(first, named or _list_cells(analyses), analyses)
             elsewhere = [f"Not shown here, but in the summary: {other.describe_run()}" for other in others]
             if not selector:
-                side = replace(side, left_out=_offer_other_kinds(others, folder, analyses))
+                left_out = [_name_by_run(other, folder) for other in others if not other.group.is_superseded]
+                side = replace(side, left_out=left_out)
             if selector and side.is_reference:
                 elsewhere += _describe_own_with_other_gates(cells[0], folder, analyses)
             options.append((replace(side, origins=[*side.origins, *elsewhere]), first.group.facts))
@@ -142,15 +148,13 @@ def _list_own_elsewhere(shown: Analysis, cells: Sequence[Cell], analyses: Sequen
     return others
 
 
-def _offer_other_kinds(others: Sequence[Analysis], folder: str, analyses: Sequence[Analysis]) -> list[str]:
-    """Return the names of the cells of other environments. A name stands for the first environment that has it."""
-    first_with: dict[Cell, Analysis] = {}
-    for analysis in analyses:
-        if not analysis.group.is_superseded:
-            for cell in analysis.group.cells:
-                first_with.setdefault(cell, analysis)
-    cells = [cell for other in others for cell in other.group.cells if first_with.get(cell) is other]
-    return _offer_names(cells, folder, analyses)
+def _name_by_run(analysis: Analysis, folder: str) -> str:
+    """Return the name that selects an environment of a folder: ``results:20270104T151335Z-3845``."""
+    return f"{folder}:{max(attempt.run_id for attempt in analysis.group.attempts)}"
+
+
+def _has_run(analysis: Analysis, run_id: str) -> bool:
+    return any(attempt.run_id == run_id for attempt in analysis.group.attempts)
 
 
 def _list_cells(analyses: Sequence[Analysis]) -> list[Cell]:

@@ -17,7 +17,7 @@ from lab.report.article import reproduction
 from lab.report.article.findings import list_findings
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
-from lab.report.omissions import describe_omissions, suggest_missing
+from lab.report.omissions import describe_omissions, describe_set_aside, suggest_missing
 from lab.report.opening import format_title
 from lab.report.summary import remarks
 from lab.report.summary.blocks import (
@@ -79,7 +79,8 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     yield from _say([article_remarks.describe_cause(first)])
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
-    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *suggest_missing(grid)]
+    runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_set_aside(grid)]
+    runs += suggest_missing(grid)
     yield from _say([*runs, "Other results follow at the end" if elsewhere else ""], "soft")
     for other in superseded:
         yield from _lay_out_other(other, 2)
