@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from lab.core.formatting import count
 from lab.core.texts import printable
 from lab.report.changes.effects import Effect
 from lab.report.changes.wording import join_names
 from lab.tools.check.commands import fill_command, write_remedy
+from lab.tools.check.scopes import UnmatchedPolicy
+from lab.tools.check.subjects import build_subject
 from lab.tools.check.verdict import CheckVerdict
 from lab.tools.check.wording import HELMFILE_PIPE, MAX_NAMED, RENDERERS, WORDS
+from lab.tools.pods.scope import describe_unapplied
 from lab.tools.reader.walk import STDIN
 from lab.tools.unjudged.gaps import CHART, KUSTOMIZATION, Gap, Unjudged, list_distinct
 
@@ -21,14 +24,24 @@ _DOWNLOADS = {Gap.REMOTE_BASE, Gap.REMOTE_DEPENDENCY}
 
 
 def list_closing_lines(verdict: CheckVerdict) -> Iterator[str]:
-    """Yield the lines above the verdict: a count of the gaps, the pipes that close some, and the remedy."""
+    """Yield the lines above the verdict: the gaps, unapplied policies, the pipes that close gaps, and the remedy."""
     if gaps := "; ".join(_count_gaps(verdict)):
         yield f"Gaps: {gaps}."
     if verdict.quotas:
         yield f"Not applied: ResourceQuota {join_names(verdict.quotas, MAX_NAMED)}. `lab try` applies quotas."
+    if verdict.unmatched_policies:
+        yield _warn_about_policies(verdict.unmatched_policies)
     yield from name_renderers(verdict, "lab check").splitlines()
     if advice := advise(verdict, "lab check"):
         yield advice
+
+
+def _warn_about_policies(policies: Sequence[UnmatchedPolicy]) -> str:
+    """Name a value for ``-n`` only if the policies agree on it."""
+    named = {policy.namespace for policy in policies if policy.namespace}
+    namespace = named.pop() if len(named) == 1 else None
+    first = build_subject(policies[0].part).cite()
+    return f"Warning: {describe_unapplied(first, len(policies), 'the pods that have no namespace', namespace)}."
 
 
 def write_last_line(verdict: CheckVerdict) -> str:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lab.manifest.workloads import Object
 from lab.tools.check.definitions import Definition, Definitions
 from lab.tools.check.pods import derive_pods
-from lab.tools.check.scopes import Scope, ScopeIndex
+from lab.tools.check.scopes import Scope, ScopeIndex, UnmatchedPolicy
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.reader.parts import ObjectPart
 from lab.tools.reader.rendering import ChartRendering
@@ -35,6 +35,7 @@ class Questions:
     renderings: Sequence[ChartRendering]
     submissions: Sequence[Submission]
     definitions: Definitions
+    unmatched_policies: Sequence[UnmatchedPolicy]
 
 
 def plan_questions(source: InputParts, renderings: Sequence[ChartRendering] = ()) -> Questions:
@@ -56,5 +57,10 @@ def plan_questions(source: InputParts, renderings: Sequence[ChartRendering] = ()
             )
             submissions.append(submission)
     return Questions(
-        source=source, parts=parts, renderings=renderings, submissions=submissions, definitions=definitions
+        source=source,
+        parts=parts,
+        renderings=renderings,
+        submissions=submissions,
+        definitions=definitions,
+        unmatched_policies=scopes.list_unmatched(parts),
     )

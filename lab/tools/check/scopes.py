@@ -9,11 +9,13 @@ from functools import cached_property
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, sha256_text
-from lab.manifest.workloads import Object, get_mapping
+from lab.manifest.workloads import NAMESPACED_KINDS, Object, get_mapping
 from lab.tools.check.definitions import rank_nearness
-from lab.tools.pods.scope import Scopes, select_security_labels
+from lab.tools.pods.scope import Candidates, Scopes, has_pods, select_security_labels
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.reader.parts import ObjectPart, Role
+
+_POLICY_KINDS = (*NAMESPACED_KINDS, "Namespace")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +36,15 @@ class Scope:
         return f"lab-check-{sha256_text(json.dumps([self.labels, specs], default=str))[:12]}"
 
 
+@dataclass(frozen=True, kw_only=True)
+class UnmatchedPolicy:
+    """A LimitRange, ResourceQuota or Namespace with Pod Security labels that reaches no pod."""
+
+    part: ObjectPart
+    namespace: str | None
+    """The value of ``-n`` with which it would reach one. None stands for any value."""
+
+
 class ScopeIndex:
     """Applies the rule of `lab why` and `lab try`, which :mod:`lab.tools.pods.scope` describes, to parts."""
 
@@ -41,7 +52,8 @@ class ScopeIndex:
         objects = [part for part in parts if part.gap is None]
         rendered = {_name_output(part): part.unit.name for part in objects if part.unit.is_rendered}
         source.kustomizations.replace_roots((), rendered)
-        self._scopes = Scopes(source.kustomizations, source.selection.namespace, (), source.selection.listing.paths)
+        selection = source.selection
+        self._scopes = Scopes(source.kustomizations, selection.namespace, (), selection.listing.paths, _POLICY_KINDS)
         self._parts = {part.key: part for part in objects}
         self._found: dict[tuple[str, str | None], Scope] = {}
         for part in objects:
@@ -54,12 +66,37 @@ class ScopeIndex:
         """Return the scope of an object or a pod."""
         key = (_name_output(part), part.namespace)
         if key not in self._found:
-            placements = self._scopes.place(*key)
-            reaching = [self._parts[obj.part_key] for placement in placements[:1] for obj in placement.context]
-            self._found[key] = _build_scope(
-                [other for other in reaching if other.unit == part.unit or not _is_base(other)], part
-            )
+            self._found[key] = _build_scope(self._list_reaching(part), part)
         return self._found[key]
+
+    def list_unmatched(self, parts: Sequence[ObjectPart]) -> list[UnmatchedPolicy]:
+        """Return the policies that reach no pod, but may be deployed with a pod that has no namespace."""
+        pods = [part for part in parts if part.group_kind == ("", "Pod") and part.gap is None]
+        files = [_name_output(pod) for pod in pods if pod.namespace is None and not _is_base(pod)]
+        groups: dict[object, Candidates] = {}
+        for file in dict.fromkeys(files):
+            groups.update(self._scopes.find_candidates(file, None).items())
+        if not groups:
+            return []
+        reached = self._find_reached()
+        unmatched = []
+        for group in groups.values():
+            for candidate in group.values():
+                policy = self._parts[candidate.obj.part_key]
+                if policy.key not in reached and not _is_base(policy):
+                    unmatched.append(UnmatchedPolicy(part=policy, namespace=candidate.namespace))
+        return unmatched
+
+    def _find_reached(self) -> set[str]:
+        """Return the keys of the objects that reach a pod spec, including one in a custom resource."""
+        workloads = [part for part in self._parts.values() if has_pods(part.item)]
+        distinct = {(_name_output(part), part.namespace): part for part in workloads}
+        return {other.key for part in distinct.values() for other in self._list_reaching(part)}
+
+    def _list_reaching(self, part: ObjectPart) -> list[ObjectPart]:
+        placements = self._scopes.place(_name_output(part), part.namespace)
+        reaching = [self._parts[obj.part_key] for placement in placements[:1] for obj in placement.context]
+        return [other for other in reaching if other.unit == part.unit or not _is_base(other)]
 
 
 def _is_base(part: ObjectPart) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from lab.tools.check.planning import Questions
+from lab.tools.check.scopes import UnmatchedPolicy
 from lab.tools.helm.archives import list_outdated_files
 from lab.tools.kustomize.references import References
 
@@ -20,6 +21,12 @@ def list_overlays_with_charts(asked: Sequence[Questions]) -> list[str]:
     online = [questions for questions in asked if questions.source.selection.downloader]
     overlays = {part.unit.overlay for questions in online for part in questions.parts}
     return sorted(folder for folder in overlays if folder and References(folder).charts)
+
+
+def list_unmatched_policies(asked: Sequence[Questions]) -> list[UnmatchedPolicy]:
+    """Return each policy once that ``-n`` could apply to a pod without a namespace."""
+    by_key = {policy.part.key: policy for questions in asked for policy in questions.unmatched_policies}
+    return list(by_key.values())
 
 
 def list_quotas(asked: Sequence[Questions]) -> list[str]:

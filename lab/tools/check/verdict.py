@@ -13,7 +13,13 @@ from lab.report.changes.effects import Effect
 from lab.report.changes.entries import ChangeEntry
 from lab.tools.check.comparing import Comparison, compare_versions
 from lab.tools.check.results import Exchange, PartResult, list_results, list_unjudged
-from lab.tools.check.sources import list_outdated_archives, list_overlays_with_charts, list_quotas
+from lab.tools.check.scopes import UnmatchedPolicy
+from lab.tools.check.sources import (
+    list_outdated_archives,
+    list_overlays_with_charts,
+    list_quotas,
+    list_unmatched_policies,
+)
 from lab.tools.check.undeployed import drop_undeployed
 from lab.tools.unjudged.gaps import Gap, Unjudged, list_distinct, name_values_once
 
@@ -47,6 +53,7 @@ class CheckVerdict:
     overlays_with_charts: Sequence[str] = ()
     quotas: Sequence[str] = ()
     """The ResourceQuotas that would apply to a pod. No server gets them."""
+    unmatched_policies: Sequence[UnmatchedPolicy] = ()
     allows_unjudged: bool = False
     is_strict: bool = False
     """Whether every gap that may hide an object fails. `lab try --strict` does not set it."""
@@ -72,6 +79,7 @@ class CheckVerdict:
             outdated_archives=list_outdated_archives(asked),
             overlays_with_charts=list_overlays_with_charts(asked),
             quotas=list_quotas(asked),
+            unmatched_policies=list_unmatched_policies(asked),
             has_charts=any(not rendering.error for rendering in renderings),
             allows_unjudged=allows_unjudged,
         )

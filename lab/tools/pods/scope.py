@@ -90,7 +90,7 @@ class _Definitions:
 class Scopes:
     """Collects objects, then places pods. Pods and loose objects without a namespace go to ``default``.
 
-    ``paths`` are the arguments of the command.
+    ``paths`` are the arguments of the command. Only objects of ``candidate_kinds`` can be candidates.
     """
 
     def __init__(
@@ -99,10 +99,12 @@ class Scopes:
         default: str | None,
         extra_kinds: Iterable[str] = (),
         paths: Sequence[str] = (),
+        candidate_kinds: Collection[str] = ("LimitRange",),
     ) -> None:
         self._kustomizations = kustomizations
         self._default = default
         self._kinds = {*NAMESPACED_KINDS, *CLUSTER_KINDS, *extra_kinds}
+        self._candidate_kinds = candidate_kinds
         self.origins = Origins(paths)
         self._keys = ObjectKeys()
         self.objects: list[ContextObject] = []
@@ -136,11 +138,11 @@ class Scopes:
         is_kept = self._should_keep(item.value, kind)
         if is_kept:
             self.objects.append(ContextObject(item, str(kind), self._keys))
-        has_pods = _has_pods(item)
+        is_workload = has_pods(item)
         for inclusion in self._kustomizations.find_inclusions(item.file):
             if namespace := inclusion.namespace or written_namespace:
                 self._namespaces[inclusion.root].add(namespace)
-            if has_pods:
+            if is_workload:
                 self._pod_namespaces[inclusion.root][namespace] = None
             if is_kept:
                 self._add_member(Member(self.objects[-1], inclusion.root, namespace or None))
@@ -160,9 +162,9 @@ class Scopes:
             self._loose.setdefault(key, _Definitions(member)).add(member)
 
     def _add_candidate(self, member: Member) -> None:
-        """Record a LimitRange that ``-n`` can bring together with pods of other units."""
+        """Record a policy that ``-n`` can bring together with pods of other units."""
         group = self.origins.find_group(member.obj.file)
-        if group is None or member.obj["kind"] != "LimitRange":
+        if group is None or member.obj["kind"] not in self._candidate_kinds:
             return
         if member.namespace:
             sort = "kustomized" if _is_kustomized(member) else "namespaced"
@@ -338,11 +340,7 @@ class Scopes:
         if not total:
             return []
         first = next(_iter_unreached(groups, reached))
-        subject = cite(first.obj)
-        if total > 1:
-            subject += f" and {total - 1} more"
-        flag = format_flag(namespace or first.namespace)
-        text = f"{subject} would apply if deployed with this pod; pass {flag} for that answer"
+        text = describe_unapplied(cite(first.obj), total, "this pod", namespace or first.namespace)
         return [ScopeWarning.about(first.obj, text)]
 
     def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[ContextObject]:
@@ -357,6 +355,12 @@ class Scopes:
             if is_visible and (other == unit or obj.title not in selected):
                 selected[obj.title] = obj
         return list(selected.values())
+
+
+def describe_unapplied(first: str, total: int, pods: str, namespace: str | None) -> str:
+    """Return the warning about ``total`` candidates, which names the ``first`` and the flag that applies it."""
+    subject = f"{first} and {total - 1} more" if total > 1 else first
+    return f"{subject} would apply if deployed with {pods}; pass {format_flag(namespace)} for that answer"
 
 
 def format_flag(namespace: str | None) -> str:
@@ -407,7 +411,7 @@ def _is_kustomized(member: Member) -> bool:
     return member.unit != member.obj.file
 
 
-def _has_pods(item: Item) -> bool:
+def has_pods(item: Item) -> bool:
     """Return whether an object has a pod spec. Only a custom resource needs a search."""
     spec = get_mapping(item.value, "spec")
     if not _POD_FIELDS.isdisjoint(spec):

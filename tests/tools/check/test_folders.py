@@ -602,6 +602,49 @@ def test_the_exit_code_is_the_verdict(check, name):
         assert check({}, f"{case.arguments} --allow-unjudged")[0] == 0
 
 
+UNPLACED = {"web.yaml": write_deployment("web")}
+WOULD_APPLY = "would apply if deployed with the pods that have no namespace"
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("policies", "subject", "namespace"),
+    [
+        (join(LIMITS, QUOTA, RESTRICTED), "LimitRange defaults (policy.yaml:1) and 2 more", "shop"),
+        (RESTRICTED, "Namespace shop (policy.yaml:1)", "shop"),
+        (QUOTA.replace(", namespace: shop", ""), "ResourceQuota few (policy.yaml:1)", "NAMESPACE"),
+        (join(QUOTA, LIMITS.replace("shop", "batch")), "ResourceQuota few (policy.yaml:1) and 1 more", "NAMESPACE"),
+    ],
+    ids=["all kinds", "labels", "no namespace", "two namespaces"],
+)
+def test_policies_that_may_be_meant_for_a_pod_get_one_warning(check, policies, subject, namespace):
+    files = UNPLACED | {"api.yaml": write_deployment("api"), "policy.yaml": policies}
+    code, output, _ = check(files, f". {BOTH} --strict")
+
+    assert f"Warning: {subject} {WOULD_APPLY}; pass `-n {namespace}` for that answer." in output
+    assert (code, output.count(WOULD_APPLY)) == (0, 1)
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("files", "flags"),
+    [
+        (UNPLACED | {"api.yaml": write_deployment("api, namespace: shop")}, ""),
+        (UNPLACED, "-n shop"),
+        ({"web.yaml": write_deployment("web, namespace: batch"), "settings.yaml": SETTINGS}, ""),
+        ({"other/web.yaml": write_deployment("web")}, ""),
+        ({"policy.yaml": join(LIMITS, write_deployment("web"))}, ""),
+        (UNPLACED | {"kustomization.yaml": "namespace: batch\nresources: [web.yaml]"}, ""),
+    ],
+    ids=["reaches a pod", "flag", "all pods placed", "other folder", "same file", "placed by a kustomization"],
+)
+def test_other_policies_get_no_warning(check, files, flags):
+    code, output, _ = check({"policy.yaml": LIMITS} | files, f". {ONE} {flags}")
+
+    assert WOULD_APPLY not in output
+    assert code == 0
+
+
 def test_a_quota_that_reaches_no_pod_is_not_named(check):
     _, output, _ = check({"all.yaml": join(QUOTA, write_deployment("web, namespace: batch"))}, f". {ONE}")
 
