@@ -184,6 +184,24 @@ def test_a_limit_from_a_limit_range_is_attributed_to_it(why, annotation, is_defa
     assert ("128Mi, set by a LimitRange" in why(pod)) == is_default
 
 
+@pytest.mark.parametrize(
+    ("annotation", "added"),
+    [
+        ("memory request for container app", "the memory request of container `app`."),
+        (
+            "cpu, memory request for container app; cpu limit for container app; cpu limit for init container setup",
+            "the CPU and memory requests and the CPU limit of container `app`; the CPU limit of container `setup`.",
+        ),
+    ],
+)
+def test_a_stored_pod_names_what_a_limit_range_added(why, annotation, added):
+    pod = make_killed()
+    del pod["status"]["containerStatuses"]
+    assert "LimitRange" not in why(pod)
+    pod["metadata"]["annotations"] = {"kubernetes.io/limit-ranger": f"LimitRanger plugin set: {annotation}"}
+    assert f"When the pod was created, a LimitRange added {added}" in why(pod)
+
+
 def test_a_raised_limit_is_not_blamed(why):
     pod = make_killed(resources={"limits": {"memory": "512Mi"}})
     pod["metadata"]["generation"] = 2

@@ -43,6 +43,7 @@ from lab.tools.pods.quantities import (
 from lab.tools.pods.scope import cite
 from lab.tools.why.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
 from lab.tools.why.formulas import explain_values
+from lab.tools.why.limit_ranger import read_added_defaults
 from lab.tools.why.mistakes import (
     find_blank_quantities,
     find_conflicting_defaults,
@@ -161,7 +162,14 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     if status.get("phase") in FINISHED:
         warnings.append(f"the pod has terminated ({status['phase']}) and no longer has cgroups")
     warnings += too_large
-    return Explanation(answers=answers, warnings=warnings, node_memory=memory, is_stored=True, recreated=recreated)
+    return Explanation(
+        answers=answers,
+        warnings=warnings,
+        node_memory=memory,
+        added_defaults=read_added_defaults(workload.metadata),
+        is_stored=True,
+        recreated=recreated,
+    )
 
 
 def _would_get_defaults(spec: Object, pod: PodResources, limit_ranges: Sequence[Object]) -> bool:

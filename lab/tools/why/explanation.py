@@ -9,6 +9,7 @@ from typing import Any
 from lab.manifest.read import format_path
 from lab.rules.expected import Key, PodTree
 from lab.tools.why.advice import ResourceChange, describe_limits
+from lab.tools.why.limit_ranger import AddedDefault
 from lab.tools.why.reasons import Reason
 
 DEFAULT_NODE_MEMORY = 4 << 30
@@ -62,6 +63,8 @@ class Explanation:
     error: str = ""
     defaults: Sequence[str] = ()
     """The LimitRanges that add requests or limits, with their locations."""
+    added_defaults: Sequence[AddedDefault] = ()
+    """What LimitRanges added to a stored pod when it was created."""
     has_placeholders: bool = False
     is_stored: bool = False
     recreated: Mapping[str, Sequence[int]] = field(default_factory=dict)

@@ -1,6 +1,5 @@
 """Read what went wrong from a pod's status: OOM kills, evictions, failures, restarts and missing readiness."""
 
-import re
 from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
@@ -17,9 +16,9 @@ from lab.rules.statuses import (
     is_stopped_by_deletion,
     shorten_scheduler_message,
 )
+from lab.tools.why.limit_ranger import read_added_defaults
 
 _ALL_STATUSES = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
-_LIMIT_RANGER = "kubernetes.io/limit-ranger"
 _EVICTIONS = ("Evicted", "EvictionByEvictionAPI", "DeletionByTaintManager")
 
 
@@ -257,12 +256,10 @@ def _is_stopped_with_pod(pod: Object, container: str) -> bool:
 
 
 def _has_default_limit(pod: Object, container: str) -> bool:
-    """Read the annotation of the LimitRanger plugin, such as ``cpu, memory limit for init container setup``."""
-    annotation = get_mapping(get_mapping(pod, "metadata"), "annotations").get(_LIMIT_RANGER)
-    if not annotation:
-        return False
-    defaults = re.findall(r"\bmemory(?:, [^ ;]+?)* limit for (?:init )?container ([^ ;]+)", str(annotation))
-    return container in defaults
+    """Return whether a LimitRange has set the memory limit of a container."""
+    defaults = read_added_defaults(get_mapping(pod, "metadata"))
+    limits = [entry for entry in defaults if entry.container == container and entry.field == "limit"]
+    return any("memory" in entry.resources for entry in limits)
 
 
 def _get_condition(status: Object, name: str) -> Object:

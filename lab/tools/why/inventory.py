@@ -24,6 +24,7 @@ from lab.tools.fragments import explain_partial
 from lab.tools.why.computing import FINISHED, explain_workload
 from lab.tools.why.explanation import Explanation, drop_advice
 from lab.tools.why.incidents import Incident, read_incidents
+from lab.tools.why.limit_ranger import LIMIT_RANGER, get_annotation
 from lab.tools.why.running import STATUSES, read_resize_state
 from lab.tools.why.volumes import list_sized_volumes
 from lab.workloads.pod_history.downward_api import list_limit_variables
@@ -144,7 +145,7 @@ def make_record(workload: Workload) -> PodRecord:
         line = item.first_line
     shape = {
         "kind": "Pod" if is_pod else None,
-        "metadata": {"uid": workload.is_stored},
+        "metadata": _reduce_metadata(workload),
         "errors": workload.errors,
         "spec": _reduce_spec(workload.spec),
         "status": _reduce_status(status, workload.spec),
@@ -209,6 +210,13 @@ def _reduce(owner: Object) -> dict[str, Any]:
     reduced = {field: value for field, value in owner.items() if _is_relevant(field)}
     if "env" in owner and (variables := list_limit_variables(owner)):
         reduced["env"] = variables
+    return reduced
+
+
+def _reduce_metadata(workload: Workload) -> Object:
+    reduced: dict[str, Any] = {"uid": workload.is_stored}
+    if annotation := get_annotation(workload.metadata):
+        reduced["annotations"] = {LIMIT_RANGER: annotation}
     return reduced
 
 

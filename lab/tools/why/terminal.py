@@ -12,7 +12,7 @@ from itertools import groupby
 from rich.table import Table
 from rich.text import Text
 
-from lab.core.formatting import wrap
+from lab.core.formatting import group_pairs, wrap
 from lab.core.texts import printable
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.report.versions import join_with_and
@@ -27,6 +27,7 @@ from lab.tools.why.diagnosis import Diagnosis
 from lab.tools.why.explanation import Explanation, VersionAnswer, format_versions
 from lab.tools.why.incidents import SERIOUS
 from lab.tools.why.inventory import PodRecord
+from lab.tools.why.limit_ranger import AddedDefault
 from lab.tools.why.mistakes import find_blank_quantities
 from lab.tools.why.reasons import Reason
 from lab.tools.why.tree import OOM_GROUP, build_rows, contradicts, format_value
@@ -54,9 +55,25 @@ def show_explanation(
         console.show("No advice: another pod of this workload has a problem.", "dim")
     if result.defaults:
         console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
+    if result.added_defaults:
+        console.show(printable(_describe_added_defaults(result.added_defaults)))
     if result.has_placeholders or (record.why_partial and not details):
         return
     _show_cgroups(result, details=details, has_actual=has_actual, has_problems=bool(diagnoses))
+
+
+def _describe_added_defaults(defaults: Sequence[AddedDefault]) -> str:
+    clauses = []
+    for container, entries in group_pairs((entry.container, entry) for entry in defaults).items():
+        values = [_name_default(entry) for entry in entries]
+        clauses.append(f"{join_with_and(values)} of container `{container}`")
+    return f"When the pod was created, a LimitRange added {'; '.join(clauses)}."
+
+
+def _name_default(entry: AddedDefault) -> str:
+    names = ["CPU" if name == "cpu" else name for name in entry.resources]
+    plural = "s" if len(names) > 1 else ""
+    return f"the {join_with_and(names)} {entry.field}{plural}"
 
 
 def _show_heading(record: PodRecord) -> None:
