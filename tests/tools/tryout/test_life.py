@@ -74,6 +74,23 @@ def test_a_starved_shutdown_names_a_failed_hook_before_the_doubt(name, seen):
     assert shutdown.describe_problems(starved) == f"when deleted, {seen}{doubt}"
 
 
+@pytest.mark.parametrize(
+    ("name", "signal_s", "problem"),
+    [
+        ("polite", 0.1, ("container app was OOM-killed", shutdown.MORE_MEMORY)),
+        ("polite", None, ("container app was OOM-killed", "")),
+        ("polite", 2.0, ("container app was OOM-killed", "")),
+        ("two-causes", 0.1, ("container app was OOM-killed again", "")),
+    ],
+)
+def test_only_a_first_oom_kill_after_sigterm_is_blamed_on_the_shutdown(name, signal_s, problem):
+    polite = read_pod("polite").shutdown
+    stop = replace(polite.containers["app"], signal_s=signal_s, end_s=1, exit_code=137, is_oom_killed=True, pre_stop={})
+    pod = replace(read_pod(name), shutdown=replace(polite, containers={"app": stop}))
+
+    assert shutdown.list_problems(pod) == [problem]
+
+
 def test_the_shutdown_changes_no_value_of_the_watch():
     without = {name: text for name, text in RAW.items() if "shutdown" not in name}
     assert stage.STAGE.view(stage.parse(without)) == stage.STAGE.view(stage.parse(RAW))

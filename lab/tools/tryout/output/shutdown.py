@@ -5,7 +5,8 @@ from __future__ import annotations
 from lab.observe.starvation import Starvation
 from lab.rules.expected import SIDECAR
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.workloads.watch.observation import WatchedPod
+from lab.workloads.pod_history.timeline import Kind
+from lab.workloads.watch.observation import WatchedContainer, WatchedPod
 from lab.workloads.watch.shutdown import Shutdown, Stop
 
 SIGTERM_EXIT_CODE = 143
@@ -53,7 +54,7 @@ def list_problems(pod: WatchedPod, *, is_brief: bool = False) -> list[tuple[str,
     for name, stop in shutdown.containers.items():
         if failed_hook := _describe_failed_hook(name, stop):
             problems.append(failed_hook)
-        if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
+        if problem := _describe_end(name, stop, shutdown, pod.containers[name]):
             problems.append(problem)
     is_unseen = shutdown.duration_s is None or any(stop.exit_code is None for stop in shutdown.containers.values())
     if shutdown.containers and is_unseen and not problems:
@@ -71,7 +72,7 @@ def _list_problems_when_starved(
         if failed_hook := _describe_failed_hook(name, stop):
             problems.append(failed_hook)
         is_sidecar = pod.containers[name].kind == SIDECAR
-        problem = _describe_end(name, stop, shutdown, is_sidecar=is_sidecar)
+        problem = _describe_end(name, stop, shutdown, pod.containers[name])
         if problem and _is_own_end(stop, shutdown, is_sidecar=is_sidecar):
             problems.append(problem)
         elif problem or stop.has_hook_failed or stop.exit_code is None:
@@ -101,11 +102,11 @@ def _describe_failed_hook(name: str, stop: Stop) -> tuple[str, str] | None:
     return None
 
 
-def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> tuple[str, str] | None:
+def _describe_end(name: str, stop: Stop, shutdown: Shutdown, container: WatchedContainer) -> tuple[str, str] | None:
     if stop.end_s is None:
         return None if shutdown.has_ended else _describe_running(name, stop, shutdown)
     if stop.is_oom_killed:
-        return f"container {name} was OOM-killed", MORE_MEMORY
+        return _describe_oom_kill(name, stop, container)
     if stop.has_hook_overrun:
         clause = f"the preStop hook of container {name} used up the grace period of {shutdown.grace_s} s"
         ending = ", and the container was killed" if stop.was_killed else ""
@@ -113,6 +114,7 @@ def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool
     if stop.was_killed:
         notice_s = stop.end_s - (stop.signal_s or 0)
         clause = f"container {name} did not exit within {notice_s:.0f} s of SIGTERM and was killed"
+        is_sidecar = container.kind == SIDECAR
         is_late = (stop.signal_s or 0) > notice_s
         if is_late and (is_sidecar or stop.pre_stop):
             cause = "the other containers" if is_sidecar else "its preStop hook"
@@ -124,6 +126,15 @@ def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool
         clause = f"container {name} exited after {stop.end_s:.0f} s, beyond the grace period of {shutdown.grace_s} s"
         return clause, "The node was slow, so the lab cannot tell whether a faster one would have killed it."
     return None
+
+
+def _describe_oom_kill(name: str, stop: Stop, container: WatchedContainer) -> tuple[str, str]:
+    """Blame the shutdown only if the container had begun to stop, and had enough memory until then."""
+    clause = f"container {name} was OOM-killed"
+    if container.find(Kind.OOM_KILL):
+        return f"{clause} again", ""
+    got_signal = stop.signal_s is not None and stop.signal_s <= (stop.end_s or 0)
+    return clause, MORE_MEMORY if got_signal or stop.pre_stop else ""
 
 
 def _describe_running(name: str, stop: Stop, shutdown: Shutdown) -> tuple[str, str]:
