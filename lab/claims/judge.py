@@ -12,9 +12,20 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.claims.named_pods import explain_absences, explain_unknown_pods
+from lab.claims.named_pods import explain_unknown_containers, explain_unknown_pods, find_absent_victims
 from lab.claims.reads import find_unknown_choices
-from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Judgement, LabError, Missing, Verdict
+from lab.claims.unstarted import find_unstarted
+from lab.core.model import (
+    GATED_COMPONENTS,
+    JSON,
+    PRIMARY_COMPONENTS,
+    AbsentPod,
+    Cell,
+    Judgement,
+    LabError,
+    Missing,
+    Verdict,
+)
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
@@ -74,6 +85,7 @@ def judge(
     measured = None if view is None else stage.use.read_pods(raw, view)
     additions = () if view is None else stage.use.read_additions(raw, observation)
     read_absences = cache(lambda: stage.use.read_absences(raw, observation))
+    read_containers = cache(lambda: stage.use.read_containers(raw))
     judgements = []
     for claim in claims:
         if claim.stage != stage.name or not language.applies(claim, cell):
@@ -85,10 +97,14 @@ def judge(
         else:
             judgement = language.judge(claim, cell, view, cause)
             if view is not None and judgement.verdict is not Verdict.UNKNOWN:
-                if error := explain_unknown_pods(claim, stage, view, measured):
+                error = explain_unknown_pods(claim, stage, view, measured)
+                if error := error or explain_unknown_containers(claim, stage, view, measured or (), read_containers):
                     judgement = replace(judgement, verdict=Verdict.UNKNOWN, reason=error)
                 else:
-                    judgement = _allow_for_absences(judgement, *explain_absences(claim, shape, read_absences))
+                    sought, others = find_absent_victims(claim, shape, read_absences)
+                    if judgement.verdict is Verdict.HELD:
+                        others += find_unstarted(claim, shape, view, read_absences)
+                    judgement = _allow_for_absences(judgement, sought, others)
             if disturbance:
                 verdicts = {language.judge(claim, cell, other).verdict for other in other_views}
                 judgement = _allow_for(disturbance, judgement, verdicts)
@@ -97,11 +113,13 @@ def judge(
     return Judged(observation=observation, view=view, problem=problem, judgements=tuple(judgements), cause=cause)
 
 
-def _allow_for_absences(judgement: Judgement, sought: str, others: str) -> Judgement:
+def _allow_for_absences(judgement: Judgement, sought: Sequence[AbsentPod], others: Sequence[AbsentPod]) -> Judgement:
     """A pod that did not run has not survived."""
     if sought and judgement.verdict is Verdict.HELD:
-        return replace(judgement, verdict=Verdict.UNKNOWN, reason=sought)
-    return add_warning(judgement, _join_reasons([sought, others]))
+        reason = _join_reasons([pod.describe() for pod in sought])
+        return replace(judgement, verdict=Verdict.UNKNOWN, reason=reason, absent_pods=tuple(sought))
+    pods = (*sought, *others)
+    return add_warning(replace(judgement, absent_pods=pods), _join_reasons([pod.describe() for pod in pods]))
 
 
 def _allow_for(disturbance: Disturbance, judgement: Judgement, verdicts: set[Verdict]) -> Judgement:

@@ -8,7 +8,9 @@ from typing import Any
 
 from lab.claims.language import Claim
 from lab.claims.reads import Mention, Read, list_mentions, list_reads
+from lab.claims.unstarted import describe_unstarted
 from lab.core.formatting import group_pairs
+from lab.core.model import AbsentPod
 from lab.stages.common.contract import Stage
 from lab.stages.common.pod_use import Absences
 from lab.stages.common.values.declarations import Shape
@@ -30,12 +32,49 @@ def explain_unknown_pods(claim: Claim, stage: Stage, view: Mapping[str, Any], me
     return f"the {stage.name} stage measured no pod {' or '.join(dict.fromkeys(unknown))}: {remedy}"
 
 
-def explain_absences(
-    claim: Claim, shape: Mapping[str, Shape], read_absences: Callable[[], Absences]
-) -> tuple[str, str]:
-    """Say which pods took no part in the steps whose victims a claim reads.
+def explain_unknown_containers(
+    claim: Claim,
+    stage: Stage,
+    view: Mapping[str, Any],
+    measured: Collection[str],
+    read_entries: Callable[[], Collection[str]],
+) -> str:
+    """Say which texts of a claim ``killed_containers`` cannot have. ``read_entries`` returns those that it can."""
+    errors = []
+    for mention in list_mentions(claim, stage.record.describe({})):
+        if mention.is_container and mention.text not in _list_recorded(mention, view):
+            errors.append(_explain_entry(mention.text, read_entries(), measured))
+    return "; ".join(dict.fromkeys(filter(None, errors)))
 
-    The first text has those that it looks for in such a list, and of which it reads nothing else. The second has
+
+def _explain_entry(text: str, entries: Collection[str], measured: Collection[str]) -> str:
+    """Return what is wrong with a text such as ``proxy``, ``web/envoy`` or ``wbe/proxy``, or an empty string."""
+    if text in entries:
+        return ""
+    problem = f"killed_containers cannot have {text!r}"
+    *_, pod, container = ["", *text.split("/")]
+    if not pod:
+        similar = [entry for entry in entries if text in entry.split("/")[-2:]]
+        return f"{problem}: write {_join_entries(similar) or 'POD/CONTAINER'}"
+    of_pod = [entry for entry in entries if entry.split("/")[-2:-1] == [pod]]
+    if not of_pod:
+        # Only a pod that a snapshot has listed shows its containers.
+        return "" if pod in measured else f"{problem}, because the stage measured no pod {pod}: correct the claim"
+    if same := [entry for entry in of_pod if entry.endswith(f"/{container}")]:
+        return f"{problem}: write {_join_entries(same)}"
+    return f"{problem}, because pod {pod} has no container {container}: write {_join_entries(of_pod)}"
+
+
+def _join_entries(entries: Iterable[str]) -> str:
+    return " or ".join(map(repr, entries))
+
+
+def find_absent_victims(
+    claim: Claim, shape: Mapping[str, Shape], read_absences: Callable[[], Absences]
+) -> tuple[list[AbsentPod], list[AbsentPod]]:
+    """Return the pods that took no part in the steps whose victims a claim reads.
+
+    The first list has those that it looks for in such a list, and of which it reads nothing else. The second has
     those that it does not name, and that have never started. If ``db`` is Pending:
 
     * ``'db' not in steps.low.evicted`` has it in the first,
@@ -45,7 +84,7 @@ def explain_absences(
     claim = replace(claim, effect=None)
     reads = list_reads(claim, shape)
     if not _select_victim_lists(reads):
-        return "", ""
+        return [], []
     absences = read_absences()
     reads_any_pod = any(
         read.owner in ("pod", "container") and read.pod is None and not read.is_of_listed_pod for read in reads
@@ -58,14 +97,14 @@ def explain_absences(
             continue
         steps = _list_steps([read for mention in mentions for read in mention.lists], absences)
         if steps and all(pod in absences[step] for step in steps):
-            sought.append(f"pod {pod} did not run in step {' or '.join(steps)}: {absences[steps[-1]][pod].reason}")
+            sought.append(AbsentPod(pod, f"did not run in step {' or '.join(steps)}", absences[steps[-1]][pod].reason))
 
     others = []
     for step in _list_steps(reads, absences)[-1:]:
         for pod, absence in absences[step].items():
             if absence.is_unstarted and pod not in by_pod:
-                others.append(f"pod {pod} had not started by the end of step {step}: {absence.reason}")
-    return "; ".join(sought), "; ".join(others)
+                others.append(describe_unstarted(pod, step, absence))
+    return sought, others
 
 
 def _name_pod(mention: Mention) -> str:
@@ -82,8 +121,6 @@ def _find_other_spelling(mention: Mention, view: Mapping[str, Any]) -> str:
     listed = _list_recorded(mention, view)
     if mention.text in listed:
         return ""
-    if {read.name for read in mention.lists} == {"killed_containers"}:
-        return next((entry for entry in listed if mention.text in entry.split("/")[:-1]), "")
     return next((entry for entry in listed if mention.is_pod and entry.split("/")[-1] == _name_pod(mention)), "")
 
 

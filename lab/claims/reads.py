@@ -60,6 +60,8 @@ class Mention:
     is_pod: bool
     lists: tuple[Read, ...] = ()
     """The lists of pods in which the claim may look for it."""
+    is_container: bool = False
+    """Whether it can only be meant as a whole entry of ``killed_containers``, such as ``web/app``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,10 +187,12 @@ class _Finder:
     def _mention(self, side: _Options, other_side: _Options) -> None:
         others = _list_words(other_side)
         pods = [other for other in others if isinstance(other, _Pods)]
-        is_pod = bool(pods) and pods == others and not any(entry.has_containers for entry in pods)
+        is_entry = bool(pods) and pods == others
+        is_pod = is_entry and not any(entry.has_containers for entry in pods)
+        is_container = is_entry and all(entry.has_containers for entry in pods)
         for word in _list_words(side):
             if word and isinstance(word, str):
-                self.mentions.append(Mention(word, is_pod, tuple(entry.read for entry in pods)))
+                self.mentions.append(Mention(word, is_pod, tuple(entry.read for entry in pods), is_container))
 
     def _check_choices(self, operands: _Options) -> None:
         words = _list_words(operands)

@@ -296,6 +296,21 @@ class Extended(dict[str, Any]):
         return self.extras[key]
 
 
+@dataclass(frozen=True, slots=True)
+class AbsentPod:
+    """A pod that a claim is about, although it did not run. ``reason`` quotes the cluster, and can be long."""
+
+    name: str
+    fact: str
+    """A clause such as ``did not run in step shortage``."""
+    reason: str
+
+    def describe(self, *, with_reason: bool = True) -> str:
+        """Return, for example, ``pod db did not run in step shortage: it was Pending``."""
+        text = f"pod {self.name} {self.fact}"
+        return f"{text}: {self.reason}" if with_reason else text
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
     """One claim judged against one attempt. A ``warning`` is also the start of the ``reason``."""
@@ -305,6 +320,8 @@ class Judgement:
     reason: str
     claim_digest: str
     warning: str = ""
+    absent_pods: tuple[AbsentPod, ...] = ()
+    """The pods whose texts are a part of the ``reason``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

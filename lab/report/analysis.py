@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date
 from functools import cached_property
 
@@ -185,6 +185,20 @@ class Analysis:
                 by_cell = by_claim.setdefault(judgement.claim, {})
                 by_cell[attempt.cell.name] = judgement
         return {claim: judgements for claim, judgements in by_claim.items() if judgements}
+
+    @cached_property
+    def brief_judgements(self) -> Mapping[str, Mapping[str, Judgement]]:
+        """The same, but the cluster's reason why a pod did not run stands only in the first claim that is printed."""
+        brief = self.judgements()
+        explained: set[tuple[str, str]] = set()
+        # The summary can collapse the missed predictions.
+        for verdict in (Verdict.FALSIFIED, Verdict.UNKNOWN, Verdict.HELD, Verdict.MISSED):
+            for by_cell in brief.values():
+                chosen = {cell: judgement for cell, judgement in by_cell.items() if judgement.verdict is verdict}
+                by_cell.update({cell: _omit_reasons(judgement, explained) for cell, judgement in chosen.items()})
+                for judgement in chosen.values():
+                    explained.update((pod.name, pod.reason) for pod in judgement.absent_pods)
+        return brief
 
     @cached_property
     def headlines(self) -> Mapping[str, list[str]]:
@@ -393,7 +407,7 @@ class Analysis:
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
         with_effect = {claim.id for claim in self.claims if article.has_effect_if_missed(claim) and claim.effect}
         by_reason: dict[str, list[tuple[str, str]]] = {}
-        for claim, judgements in self.judgements().items():
+        for claim, judgements in self.brief_judgements.items():
             has_sentence = verdict is Verdict.MISSED and claim in with_effect
             is_notable = verdict is not Verdict.HELD and not has_sentence
             for cell, judgement in judgements.items():
@@ -419,6 +433,17 @@ class Analysis:
 def _format_day(iso_date: str) -> str:
     day = date.fromisoformat(iso_date)
     return f"{day.day} {day:%B %Y}"
+
+
+def _omit_reasons(judgement: Judgement, explained: Collection[tuple[str, str]]) -> Judgement:
+    """Return a verdict without these reasons, each of which is a pod's name and what the cluster said about it."""
+    for pod in judgement.absent_pods:
+        if (pod.name, pod.reason) in explained:
+            full = pod.describe()
+            brief = pod.describe(with_reason=False)
+            reason = judgement.reason.replace(full, brief)
+            judgement = replace(judgement, reason=reason, warning=judgement.warning.replace(full, brief))
+    return judgement
 
 
 def _format_reason(judgement: Judgement) -> str:

@@ -11,10 +11,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from lab.claims import history
 from lab.claims.language import Claim
 from lab.core.model import Verdict
 from lab.experiment.loading import read_experiment
+from lab.report.analysis import build_analyses
+from lab.report.ending.tables import build_verdicts_table
+from lab.report.summary import remarks
+from lab.results.reading import read_all
 from lab.results.store import Store
+from lab.results.tables import group_attempts
 from lab.runner import claim_check
 from lab.stages import by_name
 from tests.conftest import ROOT
@@ -239,3 +245,71 @@ def test_a_verdict_of_0_15_0_stays_unless_it_rests_on_an_absent_pod(parts, opera
 
     assert list_errors(text) == []
     assert judgement.verdict is ((Verdict.UNKNOWN if absent else Verdict.HELD) if holds else Verdict.FALSIFIED)
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        ("main", "'dead/main'"),
+        ("large", "write 'large/main'"),
+        ("dead/envoy", "pod dead has no container envoy"),
+        ("daed/main", "measured no pod daed"),
+        ("lab/dead/main", "write 'dead/main'"),
+        ("dns/main", "write 'kube-system/dns/main'"),
+    ],
+)
+def test_a_text_that_killed_containers_cannot_have_is_no_pass(text, advice):
+    (judgement,) = judge(f"{text!r} not in steps.start.killed_containers")
+
+    assert judgement.verdict is Verdict.UNKNOWN
+    assert advice in judgement.reason
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "'large/main' not in steps.start.killed_containers",
+        "'kube-system/dns/main' not in steps.start.killed_containers",
+        "'node' not in steps.start.killed_containers",
+        "'large/setup' not in steps.start.killed_containers",
+        "'large/debugger' not in steps.start.killed_containers",
+        "any('main' in entry for entry in steps.start.killed_containers)",
+    ],
+)
+def test_every_kind_of_container_can_be_looked_for(text):
+    raw = dict(ATTEMPT.raw())
+    further = {"spec.initContainers": [{"name": "setup"}], "spec.ephemeralContainers": [{"name": "debugger"}]}
+    edit_pod(raw, "1-pods.json", "large", further)
+
+    assert judge(text, raw=raw)[0].verdict is Verdict.HELD
+
+
+@pytest.mark.parametrize(
+    ("text", "warned"),
+    [
+        ("steps.low.pods.pending.reason != 'Evicted'", {"pending"}),
+        ("'evicted' not in steps.low.pods.pending.events", {"pending"}),
+        ("all(steps.start.pods[name].reason != 'Evicted' for name in steps.start.pods)", {"pending"}),
+        ("steps.low.pods.pending.qos != 'BestEffort'", set()),
+        ("steps.low.pods.pending.reason != 'Evicted' and steps.low.pods.pending.phase == 'Pending'", set()),
+        ("'started' not in steps.low.pods.pending.events", set()),
+        ("steps.low.pods.big.reason == 'OutOfcpu'", set()),
+        ("steps.start.pods.small.reason != 'Evicted'", set()),
+    ],
+)
+def test_a_claim_that_holds_for_a_pod_that_never_started_has_a_warning_unless_it_shows_that(text, warned):
+    (judgement,) = judge(text)
+
+    assert judgement.verdict is Verdict.HELD
+    assert list_warned(judgement) == warned
+
+
+def test_a_report_gives_the_reason_of_the_cluster_once_for_each_pod():
+    claims = history.read(FOLDER / "CLAIM.md")
+    readings = read_all([ATTEMPT], claims)
+    (analysis,) = build_analyses(group_attempts(readings, EXPERIMENT), claims.claims, EXPERIMENT)
+    _, rows = build_verdicts_table(analysis, with_held=True, with_values=True)
+
+    assert str(rows).count("Insufficient memory") == 1
+    assert " ".join(remarks.list_failures(analysis)).count("Insufficient memory") == 1
+    assert sum("Insufficient memory" in judgement.reason for judgement in readings[0].judgements) > 1

@@ -64,7 +64,7 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
     the closing table gets no row either: ``Analysis.describe_missed_effect`` has its sentence.
     """
     labels = {cell.name: name_exactly(cell) for cell in analysis.group.cells}
-    judgements = analysis.judgements()
+    judgements = analysis.brief_judgements
     causes = {(attempt.cell.name, attempt.stage): attempt.cause for attempt in analysis.group.attempts}
     shown: set[tuple[str, str]] = set()
     rows = []

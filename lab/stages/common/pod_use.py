@@ -54,13 +54,13 @@ class PodUse:
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the pods that run without being measured: the lab's helper pods, and a neighbour."""
-    submitted: Callable[[Experiment], Mapping[str, str]] = lambda experiment: {}
-    """Returns the pods that are no cases, with the namespaces that they name."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns what claims call the measured pods, if not as their cases."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
     """Returns how a list calls the pod that a text names, if that can differ from ``name_pods``."""
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
+    read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
+    """Returns every entry that ``killed_containers`` could have had, such as ``web/app``."""
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()

@@ -202,10 +202,10 @@ def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
     window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
-    (_, own), (_, rival) = list_rival_weights(window.usage)
-    if own is None or rival is None:
+    (_, weight), (_, rival_weight) = list_rival_weights(window.usage)
+    if weight is None or rival_weight is None:
         return None
-    return shares.cpus * float(own) / (float(own) + float(rival))
+    return shares.cpus * float(weight) / (float(weight) + float(rival_weight))
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:

@@ -13,7 +13,8 @@ from lab.experiment.model import Experiment
 from lab.experiment.schema import to_tuple
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.table import NODE
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_containers, list_mappings
+from lab.observe.pods import parse_pod_list
 from lab.stages.common.pod_use import Addition, PodUse
 from lab.workloads.pod_history.timeline import NO_POD, strip_namespace
 from lab.workloads.steps.absences import find_absences
@@ -21,6 +22,7 @@ from lab.workloads.steps.observation import StepResults
 from lab.workloads.steps.waits import SECONDS
 
 EVICTIONS = re.compile(r"evict(?:ed|ing) (\d+)")
+SNAPSHOT = re.compile(r"\d+-pods\.json")
 
 
 def list_applied(steps: Sequence[JSON]) -> list[str]:
@@ -44,15 +46,15 @@ def _list_node_words(steps: Sequence[JSON]) -> list[str]:
     return [*words, *(f"{word}-{NODE}" for word in words)]
 
 
-def _find_namespaces(experiment: Experiment) -> dict[str, str]:
-    """Return the namespace of each pod that a step applies, by the name of the pod."""
-    namespaces = {}
+def _index_cases(experiment: Experiment) -> dict[str, str]:
+    """Return the case of each pod that a step applies, by the name of the pod."""
+    cases = {}
     for name in list_applied(experiment.step_tables):
         case = experiment.cases.get(name)
         if case and not case.objects:
             pod = f"{case.name}-{NODE}" if case.static else case.name
-            namespaces[pod] = experiment.render_metadata(name).get("namespace", "default")
-    return namespaces
+            cases[pod] = name
+    return cases
 
 
 def _spell_pod(experiment: Experiment, text: str, list_name: str) -> str | None:
@@ -64,11 +66,12 @@ def _spell_pod(experiment: Experiment, text: str, list_name: str) -> str | None:
     parts = text.split("/")
     if parts[-1] in _list_node_words(experiment.step_tables) or (text, list_name) == (NO_POD, "killed"):
         return text
-    namespaces = _find_namespaces(experiment)
-    name = next((part for part in reversed(parts) if part in namespaces), None)
+    cases = _index_cases(experiment)
+    name = next((part for part in reversed(parts) if part in cases), None)
     if name is None:
         return None
-    logged = strip_namespace(f"{namespaces[name]}/{name}")
+    namespace = experiment.render_metadata(cases[name]).get("namespace", "default")
+    logged = strip_namespace(f"{namespace}/{name}")
     return logged if list_name == "ranked" or (list_name in ("evicted", "killed") and text != name) else name
 
 
@@ -80,6 +83,17 @@ def _read_pods(raw: Raw, view: Mapping[str, Any]) -> list[str]:
         names += get_mapping(step, "pods")
         names += [pod.rpartition("/")[2] for pod in step.get("ranked") or ()]
     return names
+
+
+def _read_containers(raw: Raw) -> list[str]:
+    """Return ``POD/CONTAINER`` for every container in a snapshot, with the namespace unless that is ``lab``."""
+    entries = [NO_POD]
+    for file in filter(SNAPSHOT.fullmatch, raw):
+        for pod in parse_pod_list(raw[file]):
+            name = strip_namespace(f"{pod.namespace}/{pod.name}")
+            containers = [*list_containers(pod.spec), *list_mappings(pod.spec, "ephemeralContainers")]
+            entries += [f"{name}/{container['name']}" for container in containers]
+    return list(dict.fromkeys(entries))
 
 
 def _read_steps(raw: Raw) -> list[JSON]:
@@ -134,9 +148,10 @@ def _read_hogs(raw: Raw, results: StepResults) -> list[Addition]:
 
 USE = PodUse(
     pod_list="the `apply` of a step",
-    name_pods=_find_namespaces,
+    name_pods=_index_cases,
     spell_pod=_spell_pod,
     read_pods=_read_pods,
+    read_containers=_read_containers,
     read_absences=lambda raw, results: find_absences(raw, _read_steps(raw), results),
     plan_additions=_plan_hogs,
     read_additions=_read_hogs,
