@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from msgspec import structs
@@ -25,9 +26,8 @@ from lab.experiment.location import find_folder
 from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.model import Experiment
 from lab.experiment.program import Program
+from lab.experiment.reach import find_secured_namespaces
 from lab.experiment.schema import (
-    ENFORCE,
-    NAMESPACE,
     CasesFile,
     StageSettings,
     Step,
@@ -48,7 +48,7 @@ def read_experiment(folder: Path) -> Experiment:
         hints = "".join(f"; {text}" for text in unread)
         raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
     data = read_cases(path) if path.exists() else {}
-    secured = _find_secured_namespaces(manifests, data)
+    secured = find_secured_namespaces(chain.from_iterable(manifests.objects.values()), data.get("steps"))
     cases = _build_cases(manifests, secured)
     try:
         experiment = assemble_experiment(folder, data, cases)
@@ -150,13 +150,6 @@ def _list_used_files(experiment: Experiment) -> list[Path]:
     if experiment.program:
         files.append(experiment.program.path)
     return files
-
-
-def _find_secured_namespaces(manifests: Manifests, data: JSON) -> frozenset[str]:
-    """Return the Namespaces that have a Pod Security level, or may get one from a step. Pods run in the lab's own."""
-    namespaces = [obj for objects in manifests.objects.values() for obj in objects if obj["kind"] == "Namespace"]
-    names = {obj["metadata"]["name"] for obj in namespaces if ENFORCE in str([obj, data.get("steps")])}
-    return frozenset(names - {NAMESPACE})
 
 
 def _build_cases(manifests: Manifests, secured: frozenset[str]) -> dict[str, Case]:

@@ -79,6 +79,8 @@ class Experiment:
     """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
     renders_retired_rows: bool = False
     """Whether to substitute real images as releases up to 0.5.0 did, which also only serves that purpose."""
+    leaves_objects_behind: bool = False
+    """Whether a pod of ``kube-*`` gets no copies of the objects that it refers to, as up to 0.17.3. For stamps too."""
     _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Every stored attempt is compared with the same pods, which are slow to render."""
     stage_inputs: dict[Hashable, JSON] = field(default_factory=dict, init=False, repr=False, compare=False)

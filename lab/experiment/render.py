@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Sequence
 import yaml
 
 from lab.core.model import JSON, canonical_json, sha256_text
+from lab.experiment.reach import choose_namespace
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import DEFAULTS, substitute_object
 from lab.manifest.workloads import get_mapping
 
-SYSTEM_PREFIX = "kube-"
 _SPEC_ORDER = (
     "priorityClassName", "resources", "resourceClaims", "nodeName", "restartPolicy", "hostNetwork", *DEFAULTS,
     "containers", "initContainers", "schedulerName", "runtimeClassName", "overhead",
@@ -39,12 +39,6 @@ def render_pod(substituted: Substituted, security_namespace: str = "") -> str:
 def _sort(mapping: JSON, first: Sequence[str]) -> JSON:
     order = [*first, *sorted(mapping)]
     return {key: mapping[key] for key in order if key in mapping}
-
-
-def choose_namespace(document: JSON, namespace: str) -> str:
-    """Return the namespace of an object if that is ``kube-*``, and otherwise the given one."""
-    original = str(document["metadata"].get("namespace"))
-    return original if original.startswith(SYSTEM_PREFIX) else namespace
 
 
 def render_objects(

@@ -120,6 +120,10 @@ class Starvation:
             return f"{text} because of CPU steal time"
         return f"{text} while other work on this machine used {self.other_cores:.1f} cores"
 
+    def explain_timeout(self, timeout: str) -> str:
+        """Return the message of a timeout, followed by the starvation. A wait can also be for what never happens."""
+        return f"{timeout}. This may be the cause: {self.explain()}"
+
     def advise(self) -> str:
         """Return a clause that says what to do."""
         if not self.was_seen:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from fractions import Fraction
+from typing import Any
 
 from lab.rules import cgroups
 from lab.rules.cgroups import BEST_EFFORT, CPU_MAX, GUARANTEED, MEMORY_MAX, WEIGHT, Files, WeightFormula
@@ -144,3 +145,21 @@ def are_all_containers_limited(pod: PodResources, name: str, kubelet_minor: int)
 
 def _round_up(quantity: Fraction) -> int:
     return max(0, math.ceil(quantity))
+
+
+def will_restart(
+    container: Mapping[str, Any], spec: Mapping[str, Any], exit_code: int | None, *, is_init: bool
+) -> bool:
+    """Return whether the kubelet starts a container again after this exit code. ``spec`` is that of its pod.
+
+    Follows ``ContainerShouldRestart`` (pkg/api/v1/pod/util.go). Every action of a restart rule is a restart.
+    """
+    for rule in container.get("restartPolicyRules") or ():
+        codes = rule.get("exitCodes") or {}
+        is_listed = exit_code in (codes.get("values") or ())
+        if is_listed == (codes.get("operator") == "In"):
+            return True
+    policy = container.get("restartPolicy") or spec.get("restartPolicy")
+    if exit_code == 0:
+        return policy == "Always" and not is_init
+    return policy != "Never"

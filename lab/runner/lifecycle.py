@@ -127,7 +127,7 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
             errors.append(cause)
             raise NodeFault(cause) from error
         if isinstance(error, WaitTimeout) and (starvation := busy_machine.find_starvation(node)):
-            errors.append(f"{starvation.explain()} ({error})")
+            errors.append(starvation.explain_timeout(str(error)))
             raise WaitTimeout(errors[-1]) from error
         errors.append(str(error))
         raise

@@ -13,6 +13,7 @@ from functools import partial
 from lab.core.model import JSON, ParseError, Raw, canonical_json
 from lab.experiment.dry_runs import STAGE_NAME, list_objects, read_items, read_pods
 from lab.experiment.model import Experiment
+from lab.experiment.reach import get_written_namespace
 from lab.experiment.schema import NAMESPACE
 from lab.stages.common.admissions.requests import ask_pod_security, format_rejection, wait_for_namespace
 from lab.stages.common.collecting import admission_waits
@@ -38,13 +39,9 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     return objects | {f"[stages.{STAGE_NAME}]": pods}
 
 
-def _read_namespaces(experiment: Experiment) -> dict[str, str]:
-    return {name: str(item.value["metadata"].get("namespace") or "") for name, item in read_items(experiment).items()}
-
-
 def _select_secured(experiment: Experiment) -> dict[str, str]:
     """Return the pods that Pod Security judges, with their namespaces."""
-    namespaces = _read_namespaces(experiment)
+    namespaces = {name: get_written_namespace(item.value) for name, item in read_items(experiment).items()}
     return {name: namespace for name, namespace in namespaces.items() if namespace in experiment.secured_namespaces}
 
 
@@ -138,7 +135,7 @@ STAGE = Stage(
     version=1,
     scripts=("node_facts.sh",),
     pods=lambda experiment: (),
-    use=PodUse(submitted=_read_namespaces, name_pods=read_items, pod_list="the file of stages.{stage}.manifest"),
+    use=PodUse(name_pods=read_items, pod_list="the file of stages.{stage}.manifest"),
     manifests=manifests,
     validate=validate,
     seconds=lambda experiment, options: 5.0,

@@ -45,9 +45,8 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return a line for each written key that a stage does not honour."""
-    left_out = policies.list_left_out(stage, experiment)
-    lines = [f"the {stage.name} stage does not apply {policy}: none of its pods is there" for policy in left_out]
+    """Return a line for each written key that a stage does not honour, and for each policy that reaches no pod."""
+    lines = policies.describe_unreached(stage, experiment)
     if not stage.use.settings:
         return lines
     lines += stage.use.describe_unmet(experiment)

@@ -3,8 +3,10 @@
 import random
 from dataclasses import dataclass
 
-from tests.e2e.generated_folders import KINDS, build_object, build_workload
+from tests.e2e.generated_folders import KINDS, build_object, build_workload, get_name, get_pod_spec
 
+ENDING = "once"
+"""The name of a second container that ends after a second, and is not restarted."""
 VICTIM_MIB = 350
 TARGET_MIB = 2250
 KUBELET = {
@@ -34,6 +36,7 @@ class StepsFolder:
 
     name: str
     namespaces: list
+    objects: list
     early: list
     late: list
     victim: str
@@ -55,13 +58,42 @@ def list_roles(rng, number):
     ]
     too_large = rng.choice([{"memory": "2Gi"}, {"cpu": "3"}])
     return {
-        "victim": (rng.choice(["open", "baseline"]), build_spec()),
-        "plain": ("open", build_spec(small)),
+        "victim": (None, build_spec()),
+        "plain": ("kube-system", build_spec(small)),
         "modest": ("baseline", build_spec(small)),
         "locked": ("restricted", build_spec(small | {"securityContext": RESTRICTED})),
         "forbidden": violations[number % len(violations)],
         "large": (rng.choice(["open", "baseline"]), build_spec({"resources": {"requests": too_large}})),
     }
+
+
+def refer_to_objects(rng, workload):
+    """Return a ServiceAccount, a ConfigMap and a Secret in a workload's namespace, without which its pod cannot run."""
+    name = f"for-{get_name(workload)}"
+    namespace = workload["metadata"].get("namespace")
+    spec = get_pod_spec(workload)
+    app = spec["containers"][0]
+    spec["serviceAccountName"] = name
+    variables, volume = rng.choice(
+        [
+            ({"configMapRef": {"name": name}}, {"secret": {"secretName": name}}),
+            ({"secretRef": {"name": name}}, {"configMap": {"name": name}}),
+        ]
+    )
+    app["envFrom"] = [variables]
+    app["volumeMounts"] = [{"name": "settings", "mountPath": "/settings"}]
+    spec["volumes"] = [{"name": "settings", **volume}]
+    return [build_object("v1", kind, name, namespace) for kind in ("ServiceAccount", "ConfigMap", "Secret")]
+
+
+def add_ending_container(workload):
+    """Only a Pod or a Job can have a container that is never restarted."""
+    if KINDS[workload["kind"]] == "apps/v1":
+        return
+    spec = get_pod_spec(workload)
+    spec["restartPolicy"] = "Never"
+    shared = {key: value for key, value in spec["containers"][0].items() if key in ("image", "securityContext")}
+    spec["containers"].append({"name": ENDING, **shared})
 
 
 def build_folder(rng, number):
@@ -76,14 +108,18 @@ def build_folder(rng, number):
     victim_kind = others[number % len(others)]
     kinds = [victim_kind, *rng.sample([kind for kind in KINDS if kind != victim_kind], len(KINDS) - 1)]
     early = [
-        build_workload(kind, f"{name}-{role}", f"{name}-{suffix}", spec)
+        build_workload(kind, f"{name}-{role}", f"{name}-{suffix}" if suffix in LEVELS else suffix, spec)
         for kind, (role, (suffix, spec)) in zip(kinds, list_roles(rng, number).items(), strict=True)
     ]
+    victim, plain, modest, locked, *_ = early
+    objects = refer_to_objects(rng, victim) + refer_to_objects(rng, plain)
+    for workload in (victim, plain, modest, locked):
+        add_ending_container(workload)
     late = [
         build_workload("DaemonSet", f"{name}-agent", f"{name}-baseline", build_spec()),
         build_workload(rng.choice(others), f"{name}-newcomer", f"{name}-open", build_spec()),
     ]
-    return StepsFolder(name, namespaces, early, late, victim=f"{name}-victim")
+    return StepsFolder(name, namespaces, objects, early, late, victim=f"{name}-victim")
 
 
 def generate(seed, count):

@@ -114,7 +114,7 @@ def submit(cluster, workloads):
         if lines := [line for line in errors if f'"{name}"' in line]:
             rejections[name] = find_reason(lines[0])
         elif workload["kind"] == "CronJob":
-            namespace = workload["metadata"]["namespace"]
+            namespace = workload["metadata"].get("namespace", "default")
             cluster.kubectl.call("create", "job", name, f"--from=cronjob/{name}", "-n", namespace)
 
     def list_pending():

@@ -12,7 +12,6 @@ from tests.e2e.generated_steps import TARGET_MIB, VICTIM_MIB
 from tests.e2e.plain_cluster import (
     SLEEP,
     create,
-    is_ready,
     list_objects,
     select_named,
     submit,
@@ -40,8 +39,15 @@ def replace_program(workload, script):
     replaced = copy.deepcopy(workload)
     spec = get_pod_spec(replaced)
     spec["containers"][0].update(image=IMAGE, command=["sh", "-c", script])
+    for container in spec["containers"][1:]:
+        container.update(image=IMAGE, command=["sleep", "1"])
     spec["terminationGracePeriodSeconds"] = 1
     return replaced
+
+
+def is_ready(pod):
+    """Return whether the first container is ready. The second one, if any, is meant to end."""
+    return any(status["name"] == "app" and status["ready"] for status in pod["status"].get("containerStatuses", ()))
 
 
 def find_unschedulable(pod):
@@ -85,7 +91,7 @@ def list_evictions(cluster, folder):
 def collect_fates(cluster, folder):
     """Return the fate of each workload by name, and leave no pod and no pressure behind."""
     wait_for("the end of an earlier shortage", lambda: has_taint(cluster))
-    create(cluster, folder.namespaces)
+    create(cluster, folder.namespaces + folder.objects)
     names = {get_name(namespace) for namespace in folder.namespaces}
     wait_for(
         "the ServiceAccounts",

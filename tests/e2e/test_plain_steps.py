@@ -12,8 +12,8 @@ import yaml
 from lab.core.model import Verdict
 from lab.experiment.loading import read_experiment
 from lab.runner.validation import validate_settings
-from tests.e2e.generated_folders import get_name
-from tests.e2e.generated_steps import KUBELET, TARGET_MIB, VICTIM_MIB, generate
+from tests.e2e.generated_folders import get_name, get_pod_spec
+from tests.e2e.generated_steps import ENDING, KUBELET, TARGET_MIB, VICTIM_MIB, generate
 from tests.e2e.oracles import SEED, build_plan, format_claim, measure, start_cluster
 from tests.e2e.plain_steps import collect_fates
 
@@ -50,9 +50,13 @@ def write_folder(path, folder, claims):
         '{ name = "relief", release = true, until = "0 s" }',
     ]
     settings = f"cases.{folder.victim}.memory_mib = {VICTIM_MIB}\nsteps = [{', '.join(steps)}]\n"
+    for workload in folder.early:
+        if len(get_pod_spec(workload)["containers"]) > 1:
+            settings += f"cases.{get_name(workload)}.load.{ENDING}.lives_s = 1\n"
+    objects = folder.namespaces + folder.objects + folder.early + folder.late
     (path / "manifests").mkdir()
     (path / "manifests/cases.toml").write_text(settings + format_kubelet())
-    (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(folder.namespaces + folder.early + folder.late))
+    (path / "manifests/objects.yaml").write_text(yaml.safe_dump_all(objects))
     (path / "CLAIM.md").write_text("\n".join(format_claim(name, "steps", text) for name, (text, _) in claims.items()))
 
 

@@ -43,7 +43,7 @@ def test_only_a_timeout_is_put_down_to_a_starved_node(lab, monkeypatch, error, i
 
     problem = lab.store.attempts()[0].raw()["problem.txt"]
     assert "no pod came up" in problem
-    assert problem.startswith("the node was starved: it ran at 25% of its speed") == is_explained
+    assert problem.startswith("no pod came up. This may be the cause: the node was starved") == is_explained
 
 
 @pytest.mark.parametrize("starvation", [STARVED, None])

@@ -12,6 +12,7 @@ from lab.core.model import JSON, Stamp, sha256_text
 from lab.experiment.cases import HELPERS
 from lab.experiment.legacy import restore_pods
 from lab.experiment.model import Experiment
+from lab.experiment.reach import SYSTEM_PREFIX
 from lab.experiment.substitution.table import NODE
 from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
@@ -28,6 +29,8 @@ LAST_RETIRED_REVISION = 9
 """The last revision that may have applied the retired substitutions."""
 SAME_RENDERING = 13
 """From this revision on, a DaemonSet's pod has its tolerations, and a Namespace's Pod Security labels apply."""
+COPIES = 14
+"""From this revision on, the digest of an object of ``kube-*`` covers the namespaces of its copies."""
 
 
 def update_digests(
@@ -64,6 +67,10 @@ def update_digests(
 
 def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
     """Return the experiment as a revision rendered it. Rendering is slow, so it is the same object if possible."""
+    if revision < COPIES and any(
+        case.written_namespace.startswith(SYSTEM_PREFIX) for case in experiment.cases.values()
+    ):
+        experiment = replace(experiment, leaves_objects_behind=True)
     if revision >= SAME_RENDERING:
         return experiment
     if experiment.secured_namespaces:

@@ -232,6 +232,21 @@ def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
     return any(has_readiness_probes(experiment.render_spec(name)) for name in experiment.pods)
 
 
+def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a step failed beside a running pod with an ended container, or without ``generation``."""
+    for name in attempt.files:
+        if attempt.stage == "steps" and name.endswith("-problem.txt"):
+            snapshot = recorded.read_json(attempt, name.replace("-problem.txt", "-pods.json"))
+            return any(map(_could_not_settle, list_mappings(snapshot, "items")))
+    return False
+
+
+def _could_not_settle(pod: JSON) -> bool:
+    status = read_status(pod)
+    has_ended = any(container.state.terminated for container in status.container_statuses)
+    return status.phase == "Running" and (has_ended or "generation" not in pod["metadata"])
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -362,9 +377,35 @@ CHANGES = (
         before="the hog left more memory available, so the kubelet saw a smaller shortage or none",
         affects=_had_higher_target,
     ),
+    RevisionChange(
+        revision=13,
+        name="tolerations",
+        before="the pod of a DaemonSet lacked the tolerations that its controller adds",
+        affects=surroundings.ran_daemon_set,
+        invalidates=True,
+    ),
+    RevisionChange(
+        revision=13,
+        name="security",
+        before="the Pod Security labels of a Namespace did not apply to its pods",
+        affects=surroundings.ran_secured_pod,
+        invalidates=True,
+    ),
+    RevisionChange(
+        revision=14,
+        name="objects",
+        before="a pod of a kube-* namespace did not find the objects of that namespace that it refers to",
+        affects=surroundings.left_object_behind,
+        invalidates=True,
+    ),
+    RevisionChange(
+        revision=14,
+        name="settled",
+        before="a step waited until its deadline for an ended container, or for resources that no status reports",
+        affects=_waited_in_vain,
+    ),
 )
-CURRENT = 13
-"""It changed only how pods are rendered, which their digests show: see :mod:`.earlier`."""
+CURRENT = 14
 
 
 def find_revision(attempt: Attempt) -> int:

@@ -1,10 +1,12 @@
-"""Find the attempts in which a policy acted on a pod that it was not meant for."""
+"""Find the attempts in which a pod met other objects than it would in a cluster."""
 
 from __future__ import annotations
 
 from lab.claims.judge import PROBLEM
 from lab.core.model import JSON
+from lab.experiment import dry_runs
 from lab.experiment.model import Experiment
+from lab.experiment.reach import get_written_namespace
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results.identity import recorded
 from lab.results.store import Attempt
@@ -21,7 +23,33 @@ UNSTARTABLE = "raw/unstartable.txt"
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether a policy is now left out, moved or refused."""
     stage = by_name[attempt.stage]
-    return bool(policies.find_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
+    return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
+
+
+def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a pod of ``kube-*`` ran without an object of that namespace that it refers to."""
+    copies = policies.find_copies(by_name[attempt.stage], experiment)
+    return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in copies)
+
+
+def ran_daemon_set(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the stage had the pod of a DaemonSet."""
+    return any(experiment.kinds.get(name) == "DaemonSet" for name in _list_stamped_pods(attempt, experiment))
+
+
+def ran_secured_pod(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the stage had a pod whose Namespace enforces a Pod Security level."""
+    namespaces = {experiment.cases[name].security_namespace for name in _list_stamped_pods(attempt, experiment)}
+    if attempt.stage == dry_runs.STAGE_NAME:
+        namespaces = {get_written_namespace(item.value) for item in dry_runs.read_items(experiment).values()}
+    return not namespaces.isdisjoint(experiment.secured_namespaces)
+
+
+def _list_stamped_pods(attempt: Attempt, experiment: Experiment) -> list[str]:
+    """Return the pods that the stage uses today, and that the attempt had too."""
+    names = [name for name in experiment.pods if f"manifest/{name}" in attempt.stamp.inputs]
+    used = by_name[attempt.stage].list_used_pods(experiment) if names else ()
+    return [name for name in names if name in used]
 
 
 def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:

@@ -14,6 +14,7 @@ from lab.experiment.schema import to_tuple
 from lab.observe.events import parse_api_events
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules.expected import INIT
+from lab.rules.pods import will_restart
 from lab.stages.common.admissions.records import read_admissions
 from lab.stages.common.pod_use import Absence, Absences
 from lab.workloads.pod_history.timeline import Kind, parse_time
@@ -108,10 +109,7 @@ def _awaits_restart(container: Container, pod: ListedPod) -> bool:
     ended = container.status.state.terminated
     if ended is None:
         return bool(container.status.terminations)
-    policy = container.spec.get("restartPolicy") or pod.spec.get("restartPolicy")
-    if ended.exit_code == 0:
-        return policy == "Always" and container.kind != INIT
-    return policy != "Never"
+    return will_restart(container.spec, pod.spec, ended.exit_code, is_init=container.kind == INIT)
 
 
 def _explain(pod: ListedPod) -> str:

@@ -12,6 +12,8 @@ from lab.experiment.schema import NAMESPACE, Resize, Step, to_tuple
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
+from lab.stages import by_name
+from lab.stages.common.admissions import policies
 from lab.stages.common.admissions.records import STATIC_PREFIX, format_static_pod
 from lab.stages.common.admissions.requests import wait_for_namespace
 from lab.stages.common.collecting.context import StageContext, poll
@@ -61,7 +63,9 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
 
 
 def _send_manifest(ctx: StageContext, name: str, *args: str) -> Completed:
-    return ctx.kubectl.call(*args, "-f", "-", stdin=ctx.experiment.render(name), check=False)
+    copies = policies.find_copies(by_name["steps"], ctx.experiment)
+    manifest = policies.apply_moves(name, ctx.experiment.render(name), copies)
+    return ctx.kubectl.call(*args, "-f", "-", stdin=manifest, check=False)
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:

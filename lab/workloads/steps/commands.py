@@ -10,6 +10,8 @@ from lab.core.model import CommandError, WaitTimeout
 from lab.experiment.schema import NAMESPACE, Exec, Patch
 from lab.nodes.host import Command, Completed
 from lab.preparation.masks.secrets import find_patched_secret
+from lab.stages import by_name
+from lab.stages.common.admissions import policies
 from lab.stages.common.collecting.context import StageContext
 from lab.workloads.steps.answers import ActionResult, join_output
 
@@ -64,12 +66,25 @@ def _read_exec(result: Completed) -> ActionResult:
 
 
 def send_patch(ctx: StageContext, patch: Patch) -> ActionResult:
-    """Patch a pod or another object. Raise CommandError if the API server did not answer."""
+    """Patch a pod or another object. Raise CommandError if the API server did not answer.
+
+    If the object is the lab's copy of one in ``kube-*``, the original gets the same patch.
+    """
     if patch.pod:
-        target = f"pod/{ctx.experiment.name_pod(patch.pod)}"
-    else:
-        target = str(patch.object)
-    args = ["patch", target, "-n", NAMESPACE, "--type", patch.type]
+        return _patch_object(ctx, patch, f"pod/{ctx.experiment.name_pod(patch.pod)}", NAMESPACE)
+    target = str(patch.object)
+    answer = _patch_object(ctx, patch, target, NAMESPACE)
+    copied = policies.find_copies(by_name["steps"], ctx.experiment)
+    # kubectl has many spellings of a kind. For another kind of the same name, it finds no original.
+    originals = {obj.actual for obj in copied if target.endswith(f"/{obj.name}")}
+    if answer.exit == 0:
+        for namespace in originals:
+            _patch_object(ctx, patch, target, namespace)
+    return answer
+
+
+def _patch_object(ctx: StageContext, patch: Patch, target: str, namespace: str) -> ActionResult:
+    args = ["patch", target, "-n", namespace, "--type", patch.type]
     if patch.subresource:
         args += ["--subresource", patch.subresource]
     body = json.dumps(patch.read_body())

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.model import JSON, NodeError
 from lab.experiment.substitution.table import NODE
 from lab.kubernetes.client.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
+from lab.rules.pods import will_restart
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.collecting.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
@@ -135,10 +136,24 @@ def get_transient_state(pod: JSON) -> str:
         return RESIZING
     if pending.type:
         return RESIZE_PENDING
-    return _compare_with_spec(pod, status) if status.is_running else status.summarize()
+    if status.phase != "Running":
+        return status.summarize()
+    # Once all containers have ended, the pod is about to get its final phase.
+    remaining = [entry for entry in pod["spec"]["containers"] if not _has_ended(entry, pod["spec"], status)]
+    are_ready = all(status.containers.get(entry["name"], NOT_CREATED).ready for entry in remaining)
+    if remaining and are_ready:
+        return _compare_with_spec(pod, status, remaining)
+    return status.summarize()
 
 
-def _compare_with_spec(pod: JSON, status: Status) -> str:
+def _has_ended(container: JSON, spec: JSON, status: Status) -> bool:
+    """Return whether a regular container has exited, and will not be restarted."""
+    ended = status.containers.get(container["name"], NOT_CREATED).state.terminated
+    return ended is not None and not will_restart(container, spec, ended.exit_code, is_init=False)
+
+
+def _compare_with_spec(pod: JSON, status: Status, containers: Sequence[JSON]) -> str:
+    """Return the state of a pod whose regular ``containers`` are ready, and whose others have ended."""
     spec = pod["spec"]
     statuses = status.containers
     init_containers = spec.get("initContainers", ())
@@ -146,10 +161,14 @@ def _compare_with_spec(pod: JSON, status: Status) -> str:
     for sidecar in sidecars:
         if not statuses.get(sidecar["name"], NOT_CREATED).is_running:
             return "has a sidecar that is not running"
-    if pod["metadata"].get("generation") == 1:
+    generation = pod["metadata"].get("generation")
+    if generation == 1:
         return ""
-    for container in (*sidecars, *spec["containers"]):
-        if not _has_resources(container, statuses[container["name"]]):
+    for container in (*sidecars, *containers):
+        container_status = statuses[container["name"]]
+        # Before 1.33, a pod has no generation, and its status has resources only if it can be resized.
+        is_comparable = generation is not None or bool(container_status.resources)
+        if is_comparable and not _has_resources(container, container_status):
             return RESIZING
     return "" if _has_pod_limits(spec, status) else RESIZING
 

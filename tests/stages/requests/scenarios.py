@@ -38,6 +38,16 @@ apiVersion: v1
 kind: Namespace
 metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: baseline}}
 """
+SYSTEM_WEB = """
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: agent, namespace: kube-system}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: web, namespace: kube-system}
+spec: {serviceAccountName: agent, containers: [{name: app, image: example.com/app:1}]}
+"""
 PRIORITY = 'cases.low = { template = "priorityclass.yaml.j2", name = "low", value = -1 }'
 START = '{ name = "start", apply = "web" }'
 
@@ -137,6 +147,7 @@ SCENARIOS = {
     "step-apply-pod-security": run_steps(
         START, manifests={"shop.yaml": SHOP, "web.yaml": WEB.replace("name: web", "name: web, namespace: shop")}
     ),
+    "step-apply-system-objects": run_steps(START, manifests={"agent.yaml": SYSTEM_WEB}),
     "step-apply-stuck": run_steps(START, events={0: lambda cluster: cluster.broken_pods.add("web")}),
     "step-delete": run_steps(START, '{ name = "stop", delete = "web" }'),
     "step-objects": run_steps(

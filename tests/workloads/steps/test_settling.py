@@ -137,3 +137,35 @@ def test_a_probe_that_keeps_timing_out_is_a_result_with_real_images(ctx):
     ctx.kubectl.raw.return_value = json.dumps({"items": [event]})
     with pytest.raises(PodsStuck, match=f"container app is not ready: {message}"):
         settle(ctx, pod(containerStatuses=[{"name": "app", "restartCount": 0, "state": {"running": {}}}]))
+
+
+@pytest.mark.parametrize(
+    ("policy", "exit_code", "changes", "expected"),
+    [
+        ("Never", 137, {}, ""),
+        ("OnFailure", 0, {}, ""),
+        ("OnFailure", 1, {}, "not ready"),
+        ("Always", 0, {}, "not ready"),
+        ("Always", 1, {"restartPolicy": "Never"}, ""),
+        ("Never", 42, {"restartPolicyRules": [{"exitCodes": {"operator": "In", "values": [42]}}]}, "not ready"),
+        ("Never", 42, {"restartPolicyRules": [{"exitCodes": {"operator": "NotIn", "values": [42]}}]}, ""),
+    ],
+)
+def test_a_container_that_has_ended_for_good_keeps_no_step_waiting(policy, exit_code, changes, expected):
+    half_ended = pod(containerStatuses=container("app") + container("job", OLD, terminated={"exitCode": exit_code}))
+    half_ended["spec"]["restartPolicy"] = policy
+    half_ended["spec"]["containers"].append({"name": "job", "resources": NEW, **changes})
+    assert get_transient_state(half_ended) == expected
+
+
+def test_a_pod_whose_containers_have_all_ended_still_needs_its_final_phase():
+    ended = pod(containerStatuses=container("app", terminated={"exitCode": 0}))
+    ended["spec"]["restartPolicy"] = "Never"
+    assert get_transient_state(ended) == "not ready"
+
+
+@pytest.mark.parametrize(("reported", "expected"), [({}, ""), (NEW, ""), (OLD, "is being resized")])
+def test_without_a_generation_only_reported_resources_are_compared(reported, expected):
+    old = pod(containerStatuses=container("app", reported), initContainerStatuses=container("proxy", reported))
+    del old["metadata"]["generation"]
+    assert get_transient_state(old) == expected

@@ -1,142 +1,165 @@
-"""Apply a LimitRange or ResourceQuota only to the pods that it would reach in a cluster.
+"""Put the objects of a stage where :mod:`lab.experiment.reach` wants them, and name what that cannot achieve.
 
 A stage runs the pods of all manifests in one namespace. So a LimitRange in ``shop`` is
 
 * applied if the stage's pods are all in ``shop``,
 * left out if they are all in other namespaces,
 * refused if some are in ``shop`` and some are not.
-
-A manifest without a namespace goes wherever kubectl is told to put it. The lab assumes that it is with the others,
-except those in ``kube-*``, and declares that as a substitution.
 """
 
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
 
 import yaml
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
+from lab.experiment import dry_runs, reach
 from lab.experiment.model import Experiment
-from lab.experiment.render import choose_namespace
+from lab.experiment.reach import WORKLOAD_COUNT, Effect, ResidentObject, ResidentPod
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS
-from lab.manifest.workloads import get_mapping, list_mappings
+from lab.manifest.workloads import get_mapping
 from lab.stages.common.pod_use import StagePods
 
-POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages-.+|(requests|limits)\.(?!storage$).+")
-"""What a quota can count of a pod: see ``MatchingResources`` in pkg/quota/v1/evaluator/core/pods.go."""
-WORKLOAD_COUNT = re.compile(r"count/\w+\.(apps|batch)|(count/)?replicationcontrollers")
 Substitutions = dict[str, dict[Substitution, list[str]]]
+Moves = Mapping[ResidentObject, tuple[str, ...]]
+"""The namespaces in which a stage creates objects, for those where that differs from their rendered manifest."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Resident:
-    """A pod or a policy. Its manifest names the ``written`` namespace, if any, and it is rendered in ``actual``."""
-
-    kind: str = "pod"
-    name: str
-    case: str = ""
-    written: str
-    actual: str
-    counted: tuple[str, ...] = ()
-    """The resources that a quota limits."""
-
-    def __str__(self) -> str:
-        place = f"of namespace {self.written}" if self.written else "without a namespace"
-        return f"{self.kind} {self.name} {place}"
-
-    def reaches(self, pod: Resident) -> bool:
-        """Return whether this policy is meant for a pod."""
-        if self.written and pod.written:
-            return self.written == pod.written
-        return self.actual == pod.actual
-
-
-def list_policies(stage: StagePods, experiment: Experiment) -> list[Resident]:
-    """Return the policies that a stage applies, if they can concern a pod."""
+def _list_objects(stage: StagePods, experiment: Experiment, effect: Effect) -> list[ResidentObject]:
+    """Return the objects with this effect that a stage or one of its steps applies."""
     if not experiment.merges_namespaces:
         return []
-    policies = []
+    objects = []
     for name in dict.fromkeys([*experiment.select_objects(stage.name), *_list_step_cases(stage, experiment)]):
         for obj in experiment.cases[name].objects:
-            if _concerns_pods(obj):
-                policy = Resident(
-                    kind=obj["kind"],
-                    name=obj["metadata"]["name"],
-                    case=name,
-                    written=str(obj["metadata"].get("namespace") or ""),
-                    actual=choose_namespace(obj, stage.use.namespace or NAMESPACE),
-                    counted=_list_counted(obj),
-                )
-                policies.append(policy)
-    return policies
+            objects.append(reach.describe_object(obj, name, stage.use.namespace or NAMESPACE, experiment.step_tables))
+    return [obj for obj in objects if obj.effect is effect]
 
 
-def _concerns_pods(obj: JSON) -> bool:
-    spec = get_mapping(obj, "spec")
-    if obj["kind"] == "LimitRange":
-        return any(limit.get("type") in ("Container", "Pod") for limit in list_mappings(spec, "limits"))
-    return obj["kind"] == "ResourceQuota" and bool(_list_counted(obj))
+def list_policies(stage: StagePods, experiment: Experiment) -> list[ResidentObject]:
+    """Return the LimitRanges and ResourceQuotas that a stage applies, if they can concern a pod."""
+    return _list_objects(stage, experiment, Effect.POLICY)
 
 
-def _list_counted(quota: JSON) -> tuple[str, ...]:
-    keys = map(str, get_mapping(get_mapping(quota, "spec"), "hard"))
-    return tuple(key for key in keys if POD_RESOURCE.fullmatch(key) or WORKLOAD_COUNT.fullmatch(key))
+def _list_pods(stage: StagePods, experiment: Experiment) -> list[ResidentPod]:
+    """Return the user's pods that a stage creates or submits."""
+    names = [name for name in stage.list_used_pods(experiment) if not experiment.is_built_in(name)]
+    submitted = _list_submitted(experiment) if stage.name == dry_runs.STAGE_NAME else []
+    return submitted + _describe_cases(names, stage, experiment)
 
 
-def _list_pods(stage: StagePods, experiment: Experiment) -> list[Resident]:
-    submitted = stage.use.submitted(experiment)
-    pods = [Resident(name=name, written=written, actual=NAMESPACE) for name, written in submitted.items()]
-    for name in stage.list_used_pods(experiment):
-        if not experiment.is_built_in(name):
-            case = experiment.cases[name]
-            actual = stage.use.namespace or case.namespace
-            pods.append(Resident(name=name, written=case.written_namespace, actual=actual))
+def _describe_cases(names: Iterable[str], stage: StagePods, experiment: Experiment) -> list[ResidentPod]:
+    pods = []
+    for name in names:
+        case = experiment.cases[name]
+        actual = stage.use.namespace or case.namespace
+        pods.append(reach.describe_pod(name, case.spec or {}, case.written_namespace, actual))
     return pods
 
 
-def find_moves(stage: StagePods, experiment: Experiment) -> dict[Resident, str | None]:
-    """Return the namespace of each policy whose pods are not where it is rendered, or None if it has no pods."""
-    moves = {}
-    for policy in list_policies(stage, experiment):
-        if policy.written and policy.case not in _list_step_cases(stage, experiment):
-            namespaces = (pod.actual for pod in _list_pods(stage, experiment) if policy.reaches(pod))
-            moves[policy] = next(namespaces, None)
-    return {policy: namespace for policy, namespace in moves.items() if namespace != policy.actual}
+def _list_submitted(experiment: Experiment) -> list[ResidentPod]:
+    """Return the pods of the dry-run stage, which are in a file of their own."""
+    pods = []
+    for name, item in dry_runs.read_items(experiment).items():
+        written = reach.get_written_namespace(item.value)
+        pods.append(reach.describe_pod(name, get_mapping(item.value, "spec"), written, NAMESPACE))
+    return pods
 
 
 def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
-    """A step finds its objects where they are rendered."""
     steps = experiment.steps if stage.name == "steps" else ()
     return [name for step in steps for name in step.list_cases() if name in experiment.cases]
 
 
-def format_moves(case: str, moves: dict[Resident, str | None]) -> str:
-    """Return the text by which a stamp covers the moves of a case's policies."""
-    return "".join(f"# {policy.kind}: {namespace}\n" for policy, namespace in moves.items() if policy.case == case)
+def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
+    """Return the moves of the policies, and the copies of the objects that the pods refer to."""
+    return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
-def apply_moves(case: str, manifest: str, moves: dict[Resident, str | None]) -> str:
-    """Return the manifest of a case as a stage applies it, which can be empty."""
-    namespaces = {policy.kind: namespace for policy, namespace in moves.items() if policy.case == case}
-    if not namespaces:
+def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
+    """Return the policies that follow their pods, or are left out. One of a step stays where it is rendered."""
+    in_steps = _list_step_cases(stage, experiment)
+    policies = [policy for policy in list_policies(stage, experiment) if policy.case not in in_steps]
+    return _place(policies, stage, experiment)
+
+
+def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
+    """Return the objects of ``kube-*`` that a pod refers to, such as a ConfigMap with ``("kube-system", "lab")``."""
+    if experiment.leaves_objects_behind:
+        return {}
+    return _place(_list_objects(stage, experiment, Effect.REFERENCE), stage, experiment)
+
+
+def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Experiment) -> Moves:
+    pods = _list_pods(stage, experiment) if objects else []
+    places = {obj: obj.place(pods) for obj in objects}
+    return {obj: namespaces for obj, namespaces in places.items() if namespaces != (obj.actual,)}
+
+
+def format_moves(case: str, moves: Moves) -> str:
+    """Return a comment such as ``# LimitRange: lab`` for each object of this case that goes to other namespaces.
+
+    It is hashed with the manifest, so that the stamp changes with those namespaces.
+    """
+    lines = []
+    for obj, namespaces in moves.items():
+        if obj.case == case:
+            lines.append(f"# {obj.kind}: {', '.join(namespaces) or None}\n")
+    return "".join(lines)
+
+
+def apply_moves(case: str, manifest: str, moves: Moves) -> str:
+    """Return the manifest of a case with each object once for each of its namespaces. It can be empty."""
+    by_kind = {obj.kind: namespaces for obj, namespaces in moves.items() if obj.case == case}
+    if not by_kind:
         return manifest
     objects: list[JSON] = []
     for obj in yaml.safe_load_all(manifest):
-        if namespace := namespaces.get(obj["kind"], obj["metadata"]["namespace"]):
+        for namespace in by_kind.get(obj["kind"], [obj["metadata"]["namespace"]]):
             objects.append(obj | {"metadata": obj["metadata"] | {"namespace": namespace}})
     return yaml.safe_dump_all(objects, sort_keys=False)
 
 
-def list_left_out(stage: StagePods, experiment: Experiment) -> list[Resident]:
-    """Return the policies that reach no pod of a stage."""
-    return [policy for policy, namespace in find_moves(stage, experiment).items() if namespace is None]
+def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
+    """Return a line for each policy that reaches no pod, and for each pod that misses an object of ``kube-*``.
+
+    A line about the whole experiment is the same for every stage, so that the plan and the reports have it once.
+    """
+    if not experiment.merges_namespaces:
+        return []
+    pods = _describe_cases(experiment.pods, stage, experiment) + _list_submitted(experiment)
+    # A pod from the lab's template has no manifest to which the user could add a namespace.
+    templated = [name for name in experiment.pods if not experiment.cases[name].spec]
+    loose = [pod for pod in pods if not pod.written and pod.name not in templated]
+    moves = find_policy_moves(stage, experiment)
+    lines = []
+    for policy in list_policies(stage, experiment):
+        if not any(map(policy.reaches, pods)):
+            lines.append(f"{policy} reaches no pod{_advise_namespace(loose, policy.written)}")
+        elif moves.get(policy) == ():
+            lines.append(f"the {stage.name} stage does not apply {policy}: none of its pods is there")
+    for namespace in _list_objects(stage, experiment, Effect.SECURITY):
+        if not any(map(namespace.reaches, pods)):
+            fact = f"no pod names the Namespace {namespace.name}, so its Pod Security labels reach none"
+            lines.append(fact + _advise_namespace(loose, namespace.name))
+    for obj in _list_objects(stage, experiment, Effect.REFERENCE):
+        if missing := [pod for pod in loose if pod.refers_to(obj) and not obj.reaches(pod)]:
+            lines.append(f"{obj} does not reach every pod that refers to it{_advise_namespace(missing, obj.written)}")
+    return lines
+
+
+def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
+    """Return the rest of a line, which names the pods without a namespace, if there are any."""
+    if not pods or not namespace:
+        return ""
+    names = ", ".join(pod.name for pod in pods)
+    verb = "has" if len(pods) == 1 else "have"
+    return f'; {names} {verb} no namespace: add "namespace: {namespace}" to the metadata of each that belongs there'
 
 
 def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
@@ -144,7 +167,7 @@ def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
     policies = [policy for policy in list_policies(stage, experiment) if policy.written]
     if not policies:
         return ""
-    moves = find_moves(stage, experiment)
+    moves = find_policy_moves(stage, experiment)
     pods = _list_pods(stage, experiment)
     for pod in pods:
         reaching = {policy.written for policy in policies if policy.reaches(pod)}
@@ -154,7 +177,7 @@ def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
                 f"give it a namespace, or list the policies of one in stages.{stage.name}.objects in cases.toml"
             )
         for policy in policies:
-            is_applied = moves.get(policy, policy.actual) == pod.actual
+            is_applied = pod.actual in moves.get(policy, [policy.actual])
             if is_applied != policy.reaches(pod):
                 effect = "would also apply" if is_applied else "would not apply"
                 return (
@@ -164,7 +187,7 @@ def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
     return ""
 
 
-def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[Resident]) -> str:
+def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[ResidentPod]) -> str:
     by_namespace = group_pairs((pod.written, pod.name) for pod in pods)
     has_neighbour = len(pods) > len(stage.pods(experiment))
     if has_neighbour or len(by_namespace) == 1 or not stage.use.settings:
@@ -174,9 +197,17 @@ def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[Resident]) 
 
 
 def validate(stage: StagePods, experiment: Experiment) -> None:
-    """Raise UsageError if a policy would act on a pod of another namespace."""
+    """Raise UsageError if a policy, or the copy of an object, would act on a pod of another namespace."""
     if conflict := explain_conflict(stage, experiment):
         raise UsageError(conflict)
+    for obj, namespaces in find_copies(stage, experiment).items():
+        pods = _list_pods(stage, experiment)
+        for pod in pods:
+            if pod.refers_to(obj) and pod.actual in namespaces and not obj.reaches(pod):
+                raise UsageError(
+                    f"the {stage.name} stage runs its pods in one namespace, so {obj} would also reach {pod}: "
+                    f"{_advise(stage, experiment, pods)}"
+                )
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
@@ -201,6 +232,6 @@ def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitution
     return by_pod
 
 
-def _is_assumed(policy: Resident, pod: Resident) -> bool:
+def _is_assumed(policy: ResidentObject, pod: ResidentPod) -> bool:
     is_half_named = bool(policy.written) != bool(pod.written)
     return is_half_named and (policy.written or pod.written) not in ("default", NAMESPACE)

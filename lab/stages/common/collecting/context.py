@@ -123,7 +123,9 @@ class StageContext:
     unstartable: set[str] = field(default_factory=set)
     """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The manifests of the objects in the cluster, by case and moves of its policies. The stages of a node share it."""
+    """The manifests of the objects in the cluster, by case and by the namespaces that they go to.
+
+    The stages of a node share it."""
     gate: PodGate = field(default_factory=PodGate)
 
     @property
@@ -163,7 +165,7 @@ class StageContext:
 
     def _explain_delay(self, text: str) -> str:
         starvation = self.load.find_recent_starvation()
-        return f"{starvation.explain()} ({text})" if starvation else text
+        return starvation.explain_timeout(text) if starvation else text
 
     def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
         """Return the pods of a namespace by name."""
