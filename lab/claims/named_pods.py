@@ -11,6 +11,7 @@ from lab.claims.reads import Mention, Read, list_mentions, list_reads
 from lab.claims.unstarted import describe_unstarted
 from lab.core.formatting import group_pairs
 from lab.core.model import AbsentPod
+from lab.experiment.substitution.table import NODE
 from lab.stages.common.contract import Stage
 from lab.stages.common.pod_use import Absences
 from lab.stages.common.values.declarations import Shape
@@ -56,7 +57,8 @@ def _explain_entry(text: str, entries: Collection[str], measured: Collection[str
     if not pod:
         similar = [entry for entry in entries if text in entry.split("/")[-2:]]
         return f"{problem}: write {_join_entries(similar) or 'POD/CONTAINER'}"
-    of_pod = [entry for entry in entries if entry.split("/")[-2:-1] == [pod]]
+    # The name of a static pod ends with that of its node.
+    of_pod = [entry for entry in entries if entry.split("/")[-2:-1] in ([pod], [f"{pod}-{NODE}"])]
     if not of_pod:
         # Only a pod that a snapshot has listed shows its containers.
         return "" if pod in measured else f"{problem}, because the stage measured no pod {pod}: correct the claim"

@@ -90,7 +90,11 @@ class _Pods:
     has_containers: bool = False
 
 
-_Options: TypeAlias = "list[_Part | _List | _Pods | Choices | str | None]"
+class _ContainerName:
+    """Any key of a pod's ``containers``."""
+
+
+_Options: TypeAlias = "list[_Part | _List | _Pods | _ContainerName | Choices | str | None]"
 """What an expression may evaluate to. A string is a constant, and None is anything that holds no further values.
 
 Choices stand for both such a list and its items.
@@ -190,9 +194,12 @@ class _Finder:
         is_entry = bool(pods) and pods == others
         is_pod = is_entry and not any(entry.has_containers for entry in pods)
         is_container = is_entry and all(entry.has_containers for entry in pods)
+        lists = tuple(entry.read for entry in pods)
         for word in _list_words(side):
             if word and isinstance(word, str):
-                self.mentions.append(Mention(word, is_pod, tuple(entry.read for entry in pods), is_container))
+                self.mentions.append(Mention(word, is_pod, lists, is_container))
+            elif is_container and isinstance(word, _ContainerName):
+                self.mentions.append(Mention("CONTAINER", is_pod, lists, is_container))
 
     def _check_choices(self, operands: _Options) -> None:
         words = _list_words(operands)
@@ -273,7 +280,7 @@ class _Finder:
             else:
                 # A mapping gives its keys, but only if none of its listed values is missing.
                 self._select([option], [None])
-                items.append(None)
+                items.append(_ContainerName() if _has_containers(option) else None)
         return items
 
     def _select(self, options: _Options, keys: _Options) -> _Options:
@@ -375,6 +382,10 @@ def _join(operands: _Options) -> _Options:
     pods: _Options = [operand for operand in operands if isinstance(operand, _Pods) and operand.depth]
     joined = [_List(words), *pods] if words else pods
     return joined if len(lists) + len(pods) == len(operands) else [None, *joined]
+
+
+def _has_containers(option: object) -> bool:
+    return isinstance(option, _Part) and isinstance(option.shape, Each) and option.shape.kind == "container"
 
 
 def _is_list(part: _Part) -> bool:

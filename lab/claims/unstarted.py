@@ -20,9 +20,9 @@ FROM_SPEC = frozenset(
     {"qos", "qosClass", "status_class", "expected_class", "expected", "stored", "uid", "kind", "status"}
 )
 """The values that a pod has from its creation on. ``status`` is only the way to a further field."""
-SHOWING_START = frozenset({"phase", "ready", "started", "conditions", "state", "message", "exit_code"})
+SHOWING_START = frozenset({"phase", "ready", "started", "conditions", "state", "exit_code"})
 """The values of a pod or container that tell whether it has started."""
-REASONS = frozenset({"reason", "ended"})
+REASONS = frozenset({"reason", "ended", "message"})
 """These tell it only if they have a text, such as ``OutOfcpu`` or ``StartError``."""
 STEP_VALUES = frozenset({"hangs", "rejected", "became_ready"})
 """The values of a step that tell it."""
@@ -47,7 +47,10 @@ def find_unstarted(
             continue
         absence = absences[steps[-1]].get(pod)
         values = get_mapping(get_mapping(view["steps"], steps[-1]), "pods").get(pod)
-        if absence and absence.is_unstarted and values and not _shows_start(claim, of_pod, values):
+        # The words of a claim do not tell in whose events it looks for them.
+        has_only_its_events = all(read in of_pod for read in pod_reads if read.name == "events")
+        words = list_words(claim) if has_only_its_events else set()
+        if absence and absence.is_unstarted and values and not _shows_start(of_pod, values, words):
             found.append(describe_unstarted(pod, steps[-1], absence))
     return found
 
@@ -57,13 +60,13 @@ def describe_unstarted(pod: str, step: str, absence: Absence) -> AbsentPod:
     return AbsentPod(pod, f"had not started by the end of step {step}", absence.reason)
 
 
-def _shows_start(claim: Claim, reads: Sequence[Read], pod: Mapping[str, Any]) -> bool:
+def _shows_start(reads: Sequence[Read], pod: Mapping[str, Any], words: set[str]) -> bool:
     """Return whether a claim reads a value that shows that this pod did not start."""
     for read in reads:
         name = _get_field(read)
         owners = get_mapping(pod, "containers").values() if read.owner == "container" else [pod]
         has_reason = name in REASONS and any(owner.get(name) for owner in owners)
-        has_event = name == "events" and not EVENTS.isdisjoint(list_words(claim))
+        has_event = name == "events" and not EVENTS.isdisjoint(words)
         if name in SHOWING_START or has_reason or has_event:
             return True
     return False

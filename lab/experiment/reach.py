@@ -29,7 +29,7 @@ POD_RESOURCE = re.compile(r"(count/)?pods|cpu|memory|ephemeral-storage|hugepages
 WORKLOAD_COUNT = re.compile(r"count/\w+\.(apps|batch)|(count/)?replicationcontrollers")
 
 
-class Effect(Enum):
+class Influence(Enum):
     """How an object can act on a pod."""
 
     POLICY = auto()
@@ -71,14 +71,14 @@ class ResidentObject(Resident):
     """An object other than a pod. ``counted`` are the resources that a quota limits, such as ``requests.cpu``."""
 
     case: str
-    effect: Effect
+    influence: Influence
     counted: tuple[str, ...] = ()
 
     def reaches(self, pod: ResidentPod) -> bool:
         """Return whether this object is meant for a pod."""
-        if self.effect is Effect.SECURITY:
+        if self.influence is Influence.SECURITY:
             return self.name in (pod.written, pod.actual)
-        if self.effect is Effect.REFERENCE:
+        if self.influence is Influence.REFERENCE:
             return pod.refers_to(self) and self.actual in (pod.written, pod.actual)
         if self.written and pod.written:
             return self.written == pod.written
@@ -87,9 +87,9 @@ class ResidentObject(Resident):
     def place(self, pods: Sequence[ResidentPod]) -> tuple[str, ...]:
         """Return the namespaces in which the object must exist for these pods. A policy that reaches none has none."""
         namespaces = [pod.actual for pod in pods if self.reaches(pod)]
-        if self.effect is Effect.REFERENCE:
+        if self.influence is Influence.REFERENCE:
             return tuple(dict.fromkeys([self.actual, *namespaces]))
-        if self.effect is Effect.POLICY and self.written:
+        if self.influence is Influence.POLICY and self.written:
             return tuple(namespaces[:1])
         return (self.actual,)
 
@@ -107,10 +107,9 @@ def get_written_namespace(obj: Object) -> str:
 
 def describe_pod(name: str, spec: Object, written: str, actual: str) -> ResidentPod:
     """Return the record of a pod whose manifest names the ``written`` namespace, and that runs in ``actual``."""
+    # No node pulls an image, so imagePullSecrets do not count.
     references = {(kind, referenced) for kind, referenced, _ in find_references(dict(spec))}
     references.add(("ServiceAccount", str(spec.get("serviceAccountName") or spec.get("serviceAccount"))))
-    for secret in list_mappings(spec, "imagePullSecrets"):
-        references.add(("Secret", str(secret.get("name"))))
     for claim in list_mappings(spec, "resourceClaims"):
         references.add(("ResourceClaim", str(claim.get("resourceClaimName"))))
         references.add(("ResourceClaimTemplate", str(claim.get("resourceClaimTemplateName"))))
@@ -127,20 +126,26 @@ def describe_object(obj: JSON, case: str, namespace: str, steps: Sequence[JSON])
         keys = map(str, get_mapping(spec, "hard"))
         counted = tuple(key for key in keys if POD_RESOURCE.fullmatch(key) or WORKLOAD_COUNT.fullmatch(key))
     limits = list_mappings(spec, "limits") if obj["kind"] == "LimitRange" else []
-    effect = Effect.REFERENCE
+    influence = Influence.REFERENCE
     if counted or any(limit.get("type") in ("Container", "Pod") for limit in limits):
-        effect = Effect.POLICY
+        influence = Influence.POLICY
     elif obj["kind"] == "Namespace" and _restricts_pods(obj, steps):
-        effect = Effect.SECURITY
+        influence = Influence.SECURITY
     return ResidentObject(
         kind=obj["kind"],
         name=obj["metadata"]["name"],
         written=get_written_namespace(obj),
         actual=choose_namespace(obj, namespace),
         case=case,
-        effect=effect,
+        influence=influence,
         counted=counted,
     )
+
+
+def acts_on_pods(obj: JSON) -> bool:
+    """Return whether an object can change or refuse a pod. A quota that counts only Services cannot."""
+    named = obj | {"metadata": {"name": "", **get_mapping(obj, "metadata")}}
+    return describe_object(named, "", NAMESPACE, ()).influence is not Influence.REFERENCE
 
 
 def _restricts_pods(namespace: JSON, steps: Sequence[JSON]) -> bool:

@@ -289,6 +289,11 @@ def test_every_kind_of_container_can_be_looked_for(text):
     [
         ("steps.low.pods.pending.reason != 'Evicted'", {"pending"}),
         ("'evicted' not in steps.low.pods.pending.events", {"pending"}),
+        (
+            "'evicted' not in steps.start.pods.pending.events and 'started' in steps.start.pods.small.events",
+            {"pending"},
+        ),
+        ("'ephemeral' not in steps.low.pods.pending.message", {"pending"}),
         ("all(steps.start.pods[name].reason != 'Evicted' for name in steps.start.pods)", {"pending"}),
         ("steps.low.pods.pending.qos != 'BestEffort'", set()),
         ("steps.low.pods.pending.reason != 'Evicted' and steps.low.pods.pending.phase == 'Pending'", set()),
@@ -302,6 +307,29 @@ def test_a_claim_that_holds_for_a_pod_that_never_started_has_a_warning_unless_it
 
     assert judgement.verdict is Verdict.HELD
     assert list_warned(judgement) == warned
+
+
+def test_the_keys_of_containers_are_no_entries_of_killed_containers():
+    template = "all({} not in steps.start.killed_containers for name in steps.start.pods.dead.containers)"
+    bare, whole = judge(template.format("name"), template.format("'dead/' + name"))
+
+    assert (bare.verdict, whole.verdict) == (Verdict.UNKNOWN, Verdict.FALSIFIED)
+
+
+def test_a_static_pod_has_the_name_of_its_node_in_killed_containers():
+    raw = dict(ATTEMPT.raw())
+    for file in [name for name in raw if name.endswith("-pods.json")]:
+        raw[file] = raw[file].replace('"name": "small"', '"name": "small-node"')
+
+    (judgement,) = judge("'small/main' not in steps.start.killed_containers", raw=raw)
+
+    assert "write 'small-node/main'" in judgement.reason
+
+
+def test_a_step_that_was_not_taken_does_not_show_that_no_pod_hangs():
+    raw = {name: text for name, text in ATTEMPT.raw().items() if not name.startswith(("3-", "4-", "5-"))}
+
+    assert judge("steps.low.hangs == ''", raw=raw)[0].verdict is Verdict.UNKNOWN
 
 
 def test_a_report_gives_the_reason_of_the_cluster_once_for_each_pod():

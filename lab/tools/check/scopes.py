@@ -9,6 +9,7 @@ from functools import cached_property
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, sha256_text
+from lab.experiment import reach
 from lab.manifest.workloads import NAMESPACED_KINDS, Object, get_mapping
 from lab.tools.check.definitions import rank_nearness
 from lab.tools.pods.scope import Candidates, Scopes, has_pods, select_security_labels
@@ -83,7 +84,7 @@ class ScopeIndex:
         for group in groups.values():
             for candidate in group.values():
                 policy = self._parts[candidate.obj.part_key]
-                if policy.key not in reached and not _is_base(policy):
+                if policy.key not in reached and not _is_base(policy) and reach.acts_on_pods(dict(policy.value)):
                     unmatched.append(UnmatchedPolicy(part=policy, namespace=candidate.namespace))
         return unmatched
 

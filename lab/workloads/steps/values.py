@@ -93,6 +93,11 @@ def _list_newly_ready(state: Snapshot) -> list[str] | None:
     return None if is_missing else names
 
 
+def _view_hangs(step: StepResult) -> str | UnknownPart | None:
+    """Nothing shows whether pods were stuck in a step that was not taken."""
+    return view_hangs(step) if step.answer is not None or step.state else None
+
+
 def _read_hangs(step: StepResult) -> str | None:
     return step.hangs if view_hangs(step) is step.hangs else None
 
@@ -398,7 +403,7 @@ STEP = Record[StepResult](
         # These texts contain times and UIDs, so the diff compares only whether there is one.
         Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
         Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
-        Field("hangs", _read_hangs, _locate_hangs, rule=NOT_COMPARED, view=view_hangs),
+        Field("hangs", _read_hangs, _locate_hangs, rule=NOT_COMPARED, view=_view_hangs),
         Field(
             "",
             lambda step: bool(step.hangs),

@@ -18,7 +18,7 @@ from lab.core.formatting import group_pairs
 from lab.core.model import JSON, UsageError
 from lab.experiment import dry_runs, reach
 from lab.experiment.model import Experiment
-from lab.experiment.reach import WORKLOAD_COUNT, Effect, ResidentObject, ResidentPod
+from lab.experiment.reach import WORKLOAD_COUNT, Influence, ResidentObject, ResidentPod
 from lab.experiment.schema import NAMESPACE
 from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import ASSUMED_NAMESPACE, ONE_REPLICA, ONLY_PODS
@@ -30,20 +30,20 @@ Moves = Mapping[ResidentObject, tuple[str, ...]]
 """The namespaces in which a stage creates objects, for those where that differs from their rendered manifest."""
 
 
-def _list_objects(stage: StagePods, experiment: Experiment, effect: Effect) -> list[ResidentObject]:
-    """Return the objects with this effect that a stage or one of its steps applies."""
+def _list_objects(stage: StagePods, experiment: Experiment, influence: Influence) -> list[ResidentObject]:
+    """Return the objects with this influence that a stage or one of its steps applies."""
     if not experiment.merges_namespaces:
         return []
     objects = []
     for name in dict.fromkeys([*experiment.select_objects(stage.name), *_list_step_cases(stage, experiment)]):
         for obj in experiment.cases[name].objects:
             objects.append(reach.describe_object(obj, name, stage.use.namespace or NAMESPACE, experiment.step_tables))
-    return [obj for obj in objects if obj.effect is effect]
+    return [obj for obj in objects if obj.influence is influence]
 
 
 def list_policies(stage: StagePods, experiment: Experiment) -> list[ResidentObject]:
     """Return the LimitRanges and ResourceQuotas that a stage applies, if they can concern a pod."""
-    return _list_objects(stage, experiment, Effect.POLICY)
+    return _list_objects(stage, experiment, Influence.POLICY)
 
 
 def _list_pods(stage: StagePods, experiment: Experiment) -> list[ResidentPod]:
@@ -92,7 +92,7 @@ def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
     """Return the objects of ``kube-*`` that a pod refers to, such as a ConfigMap with ``("kube-system", "lab")``."""
     if experiment.leaves_objects_behind:
         return {}
-    return _place(_list_objects(stage, experiment, Effect.REFERENCE), stage, experiment)
+    return _place(_list_objects(stage, experiment, Influence.REFERENCE), stage, experiment)
 
 
 def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Experiment) -> Moves:
@@ -143,11 +143,11 @@ def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
             lines.append(f"{policy} reaches no pod{_advise_namespace(loose, policy.written)}")
         elif moves.get(policy) == ():
             lines.append(f"the {stage.name} stage does not apply {policy}: none of its pods is there")
-    for namespace in _list_objects(stage, experiment, Effect.SECURITY):
+    for namespace in _list_objects(stage, experiment, Influence.SECURITY):
         if not any(map(namespace.reaches, pods)):
             fact = f"no pod names the Namespace {namespace.name}, so its Pod Security labels reach none"
             lines.append(fact + _advise_namespace(loose, namespace.name))
-    for obj in _list_objects(stage, experiment, Effect.REFERENCE):
+    for obj in _list_objects(stage, experiment, Influence.REFERENCE):
         if missing := [pod for pod in loose if pod.refers_to(obj) and not obj.reaches(pod)]:
             lines.append(f"{obj} does not reach every pod that refers to it{_advise_namespace(missing, obj.written)}")
     return lines
@@ -204,9 +204,11 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
         pods = _list_pods(stage, experiment)
         for pod in pods:
             if pod.refers_to(obj) and pod.actual in namespaces and not obj.reaches(pod):
+                advice = _advise(stage, experiment, pods)
+                if not pod.written:
+                    advice = f'add "namespace: {obj.written}" to its metadata if it belongs there, or else {advice}'
                 raise UsageError(
-                    f"the {stage.name} stage runs its pods in one namespace, so {obj} would also reach {pod}: "
-                    f"{_advise(stage, experiment, pods)}"
+                    f"the {stage.name} stage runs its pods in one namespace, so {obj} would also reach {pod}: {advice}"
                 )
 
 

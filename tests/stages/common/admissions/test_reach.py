@@ -46,7 +46,6 @@ def list_namespaces(manifest):
     [
         ("ServiceAccount", {"serviceAccountName": "it"}),
         ("Secret", {"volumes": [{"name": "v", "secret": {"secretName": "it"}}]}),
-        ("Secret", {"imagePullSecrets": [{"name": "it"}]}),
         ("ConfigMap", {"volumes": [{"name": "v", "projected": {"sources": [{"configMap": {"name": "it"}}]}}]}),
         ("ResourceClaimTemplate", {"resourceClaims": [{"name": "c", "resourceClaimTemplateName": "it"}]}),
     ],
@@ -76,6 +75,11 @@ def test_a_copy_that_a_pod_of_another_namespace_would_find_is_refused(tmp_path):
     experiment = load(tmp_path, SETTINGS, build_reader("web", "kube-system"), build_reader("other", "shop"))
     with pytest.raises(UsageError, match="would also reach pod other of namespace shop"):
         policies.validate(CLASS, experiment)
+
+
+def test_a_pull_secret_that_two_namespaces_use_is_no_conflict(tmp_path):
+    pods = [build_pod(name, name, imagePullSecrets=[{"name": "it"}]) for name in ("kube-system", "shop")]
+    assert policies.find_copies(CLASS, load(tmp_path, build("Secret", "it", "kube-system", None), *pods)) == {}
 
 
 @pytest.mark.parametrize("action", ['apply = ["settings"]', 'delete = ["settings"]'])
