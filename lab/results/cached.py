@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from lab.claims.history import ClaimFile
+from lab.results import archive
 from lab.results.reading import Reading, read
 from lab.results.store import Attempt, Store
 
@@ -17,10 +18,10 @@ class CachedStore(Store):
         self._attempts: dict[Path, Attempt] = {}
         self._readings: dict[Path, Reading] = {}
 
-    def load(self, folder: Path) -> Attempt:
-        """Return the attempt in a folder, or raise ResultsError if it is damaged."""
+    def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
+        """Return the attempt in a folder, or that of these files of an archive. Raise ResultsError if it is damaged."""
         if folder not in self._attempts:
-            self._attempts[folder] = super().load(folder)
+            self._attempts[folder] = super().load(folder, packed)
         return self._attempts[folder]
 
     def read(self, attempt: Attempt, claims: ClaimFile) -> Reading:

@@ -10,6 +10,7 @@ and the entry has ``"assumed": true``, which detects only later edits. Deleting 
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -18,7 +19,6 @@ from pathlib import Path
 from lab.claims import history
 from lab.core.files import write_atomically
 from lab.core.model import ResultsError
-from lab.nodes.host import compute_sha256
 from lab.results import reference
 from lab.results.store import SUMS, Attempt, format_json
 
@@ -90,7 +90,9 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
     """Write the attempt's entry in the sidecar, unless it needs none, nothing is known, or it is not ours to write."""
-    if attempt.claim_digests is not None or prior is _UNDETERMINED or reference.is_in_folder(attempt.path):
+    if attempt.claim_digests is not None or prior is _UNDETERMINED:
+        return
+    if reference.is_in_folder(attempt.path) or attempt.packed is not None:
         return
     path = attempt.path.with_name(CLAIMS_FILE)
     entries = _read_sidecar(path)
@@ -105,7 +107,7 @@ def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
 
 
 def _hash_attempt(attempt: Attempt) -> str:
-    return compute_sha256(attempt.path / SUMS)
+    return hashlib.sha256(attempt.read_bytes(SUMS)).hexdigest()
 
 
 def _read_sidecar(path: Path) -> dict[str, PriorClaims]:
@@ -124,7 +126,7 @@ def _read_sidecar(path: Path) -> dict[str, PriorClaims]:
 def _read_verdicts(attempt: Attempt) -> PriorClaims | None:
     if "verdict.json" not in attempt.files:
         return None
-    record = json.loads((attempt.path / "verdict.json").read_bytes())
+    record = json.loads(attempt.read_bytes("verdict.json"))
     digests = set()
     for judgement in record["verdicts"]:
         is_late = any(reason in judgement["reason"] for reason in _LATE)

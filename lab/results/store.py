@@ -8,6 +8,7 @@
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same for quick runs, which no summary includes
     results/_reference/...           the same for what comes with the lab, see :mod:`lab.results.reference`
+    results/_reference/attempts.tar.xz   the same paths in one file, see :mod:`lab.results.archive`
 
 The token is random, so no two people write the same path. Up to 0.8.0, the name was only the number.
 
@@ -17,6 +18,7 @@ Only raw output is stored; values and verdicts are computed on every read. An at
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import posixpath
@@ -26,7 +28,7 @@ import shutil
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self
@@ -35,7 +37,7 @@ from lab import __version__
 from lab.core.files import name_failure, write_atomically
 from lab.core.model import JSON, Cell, Environment, Raw, ResultsError, Stamp, mask_secrets
 from lab.nodes.host import compute_sha256
-from lab.results import reference
+from lab.results import archive, reference
 
 FORMAT = 3
 """The format version of new attempts. Older formats remain readable."""
@@ -93,6 +95,8 @@ class Attempt:
     """The verified files, relative to ``path``."""
     stray_files: tuple[str, ...] = ()
     """Files that SHA256SUMS does not list. They are never read."""
+    packed: archive.Files | None = field(default=None, compare=False, repr=False)
+    """The contents of its files if it is in an archive. ``path`` is then the folder that `tar -xf` would create."""
 
     @property
     def place(self) -> str:
@@ -117,20 +121,24 @@ class Attempt:
     def raw(self) -> Raw:
         """Return the raw output, by file name."""
         names = [name for name in self.files if name.startswith("raw/")]
-        return _RawFiles(self.path, names)
+        return _RawFiles(self, names)
+
+    def read_bytes(self, name: str) -> bytes:
+        """Return one of its files, such as ``raw/pods.json``, from its folder or its archive."""
+        return _read_file(self.path, self.packed, name)
 
 
 class _RawFiles(Mapping[str, str]):
     """Reads a file when it is first looked up. Most parts of a report need only a few."""
 
-    def __init__(self, folder: Path, paths: Sequence[str]) -> None:
-        self._folder = folder
+    def __init__(self, attempt: Attempt, paths: Sequence[str]) -> None:
+        self._attempt = attempt
         self._paths = {posixpath.basename(path): path for path in paths}
         self._texts: dict[str, str] = {}
 
     def __getitem__(self, name: str) -> str:
         if name not in self._texts:
-            self._texts[name] = read_text(self._folder / self._paths[name])
+            self._texts[name] = _decode(self._attempt.read_bytes(self._paths[name]))
         return self._texts[name]
 
     def __contains__(self, name: object) -> bool:
@@ -200,33 +208,36 @@ class Store:
 
         Raise ResultsError if one is corrupt, unless it is of the reference, on which a run does not depend.
         """
-        folders = [folder for folder in self._list_numbered(quick) if not _is_remnant(folder)]
-        if stage is not None:
-            folders = [folder for folder in folders if folder.parent.name == stage]
         attempts = []
-        for folder in folders:
-            try:
-                attempts.append(self.load(folder))
-            except ResultsError as error:
-                if not reference.is_damaged_reference(folder):
-                    raise
-                on_damaged_reference(error)
+        for results in self._list_result_folders(quick):
+            packed = _read_packed_attempts(results, on_damaged_reference)
+            loose = [folder for folder in _list_numbered(results) if not _is_remnant(folder)]
+            for folder in sorted({*loose, *packed}):
+                if stage not in (None, folder.parent.name):
+                    continue
+                try:
+                    attempts.append(self.load(folder, packed.get(folder)))
+                except ResultsError as error:
+                    if not reference.is_damaged_reference(folder):
+                        raise
+                    on_damaged_reference(error)
         return attempts
 
-    def load(self, folder: Path) -> Attempt:
-        """Return the attempt in a folder, or raise ResultsError if it is damaged."""
-        return _load(folder)
+    def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
+        """Return the attempt in a folder, or that of these files of an archive. Raise ResultsError if it is damaged."""
+        return _load(folder, packed)
 
     def list_remnants(self) -> list[Path]:
-        """Return the folders that have the name of an attempt, but none of its files."""
-        return [folder for folder in self._list_numbered(quick=False) if _is_remnant(folder)]
+        """Return the folders that have the name of an attempt but none of its files, unless an archive has those."""
+        remnants = []
+        for results in self._list_result_folders(quick=False):
+            packed = _read_packed_attempts(results, on_damaged_reference=lambda error: None)
+            remnants += [folder for folder in _list_numbered(results) if folder not in packed and _is_remnant(folder)]
+        return remnants
 
-    def _list_numbered(self, quick: bool) -> list[Path]:
+    def _list_result_folders(self, quick: bool) -> tuple[Path, Path]:
         root = self._get_folder(quick)
-        paths = []
-        for folder in (root, root / reference.FOLDER):
-            paths += sorted(folder.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*"))
-        return [path for path in paths if path.is_dir()]
+        return root, root / reference.FOLDER
 
     def adopt(self, attempt: Attempt, run_id: str) -> Attempt:
         """Store an attempt of another results folder under a new name here."""
@@ -369,7 +380,34 @@ def format_json(value: Any) -> str:
 
 def read_text(file: Path) -> str:
     """Read a stored file, decoding invalid UTF-8 as lone surrogates."""
-    return file.read_bytes().decode("utf-8", errors="surrogateescape")
+    return _decode(file.read_bytes())
+
+
+def _decode(content: bytes) -> str:
+    return content.decode("utf-8", errors="surrogateescape")
+
+
+def _read_file(folder: Path, packed: archive.Files | None, name: str) -> bytes:
+    return (folder / name).read_bytes() if packed is None else packed[name]
+
+
+def _list_numbered(results: Path) -> list[Path]:
+    """Return the folders that have the name of an attempt."""
+    return sorted(path for path in results.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*") if path.is_dir())
+
+
+def _read_packed_attempts(
+    results: Path, on_damaged_reference: Callable[[ResultsError], None]
+) -> dict[Path, archive.Files]:
+    """Return the files of each attempt in the archive of a results folder, by the folder that it stands for."""
+    try:
+        files = archive.read_files(results / archive.NAME)
+    except ResultsError as error:
+        if results.resolve().name != reference.FOLDER:
+            raise
+        on_damaged_reference(error)
+        return {}
+    return {results / place: content for place, content in archive.group_by_attempt(files).items()}
 
 
 def _write_gitignore(cell_folder: Path) -> None:
@@ -400,28 +438,35 @@ def _is_remnant(folder: Path) -> bool:
     return not any(path.suffix in _OUTPUT_SUFFIXES for path in folder.glob("raw/[!.]*"))
 
 
-def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return an attempt's listed and unlisted files. Raise ResultsError if a listed file is missing or modified."""
-    listed = _read_checksums(folder)
-    present: set[str] = set()
-    for parent, _, files in os.walk(folder):
-        parts = Path(parent).relative_to(folder).parts
-        present.update("/".join([*parts, name]) for name in files)
-    present.discard(SUMS)
+    present = _list_files(folder) if packed is None else set(packed)
+    if SUMS not in present:
+        raise ResultsError(_describe_damage(folder, missing=[SUMS]))
+    listed = _read_checksums(folder, packed)
     missing = listed.keys() - present
-    changed = [name for name in listed.keys() & present if compute_sha256(folder / name) != listed[name]]
+    changed = []
+    for name in listed.keys() & present:
+        if hashlib.sha256(_read_file(folder, packed, name)).hexdigest() != listed[name]:
+            changed.append(name)
     if missing or changed:
         raise ResultsError(_describe_damage(folder, missing=missing, changed=changed))
-    unlisted = present - listed.keys()
+    unlisted = present - {SUMS, *listed}
     return tuple(sorted(listed)), tuple(sorted(unlisted))
 
 
-def _read_checksums(folder: Path) -> dict[str, str]:
-    """Return the checksums of an attempt by file name. Raise ResultsError if their file is missing or damaged."""
-    try:
-        lines = read_text(folder / SUMS).splitlines()
-    except FileNotFoundError:
-        raise ResultsError(_describe_damage(folder, missing=[SUMS])) from None
+def _list_files(folder: Path) -> set[str]:
+    """Return the relative paths of all files below a folder."""
+    names: set[str] = set()
+    for parent, _, files in os.walk(folder):
+        parts = Path(parent).relative_to(folder).parts
+        names.update("/".join([*parts, name]) for name in files)
+    return names
+
+
+def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str]:
+    """Return the checksums of an attempt by file name. Raise ResultsError if their file is damaged."""
+    lines = _decode(_read_file(folder, packed, SUMS)).splitlines()
     checksums = {}
     for line in lines:
         digest, _, name = line.partition("  ")
@@ -443,10 +488,10 @@ def _describe_damage(folder: Path, *, missing: Collection[str] = (), changed: Co
     return f"{folder}: {'; '.join(findings)}. {advice}"
 
 
-def _load(path: Path) -> Attempt:
+def _load(path: Path, packed: archive.Files | None = None) -> Attempt:
     try:
-        files, stray_files = _verify(path)
-        record = json.loads((path / "stamp.json").read_text(encoding="utf-8"))
+        files, stray_files = _verify(path, packed)
+        record = json.loads(_read_file(path, packed, "stamp.json"))
         if record["format"] > FORMAT:
             raise ResultsError(f"{path} was stored by a newer lab ({record.get('lab')}): update this one")
         digests = record.get("claim_digests")
@@ -469,6 +514,7 @@ def _load(path: Path) -> Attempt:
             claim_digests=None if digests is None else frozenset(digests),
             files=files,
             stray_files=stray_files,
+            packed=packed,
         )
     except (OSError, KeyError, ValueError) as error:
         raise ResultsError(f"{path} cannot be read as an attempt ({error!r}). {_RESTORE_OR_MOVE}") from error

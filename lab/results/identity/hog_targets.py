@@ -25,7 +25,7 @@ def had_higher_target(attempt: Attempt) -> bool:
 
 
 def _is_too_high(attempt: Attempt, name: str) -> bool:
-    hog = parse_records((attempt.path / name).read_text(), "hog", 3, or_version=2)
+    hog = parse_records(attempt.read_bytes(name).decode(), "hog", 3, or_version=2)
     config = recorded.read_kubelet_config(attempt)
     if find_miss(hog, config):
         return True

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.kubernetes.upstream.pod_network import DNS_ADDRESS
 from lab.results.identity import recorded
-from lab.results.store import Attempt, read_text
+from lab.results.store import Attempt
 
 NodeSetup = Mapping[str, str]
 
@@ -51,10 +51,8 @@ def read(attempt: Attempt) -> dict[str, str]:
 
 
 def _read_kernel_lacks(attempt: Attempt) -> list[str]:
-    name = f"raw/{KERNEL_LACKS}"
-    if name not in attempt.files:
-        return []
-    return read_text(attempt.path / name).strip().split(", ")
+    text = attempt.raw().get(KERNEL_LACKS)
+    return [] if text is None else text.strip().split(", ")
 
 
 def _had_services(attempt: Attempt) -> bool:

@@ -32,7 +32,7 @@ def read_text(attempt: Attempt, name: str) -> str:
     """Return an empty string for a file that is absent."""
     if name not in attempt.files:
         return ""
-    return (attempt.path / name).read_text(encoding="utf-8", errors="replace")
+    return attempt.read_bytes(name).decode(errors="replace")
 
 
 def read_json(attempt: Attempt, name: str) -> dict[str, Any]:
@@ -40,7 +40,7 @@ def read_json(attempt: Attempt, name: str) -> dict[str, Any]:
     if name not in attempt.files:
         return {}
     try:
-        value = json.loads((attempt.path / name).read_bytes())
+        value = json.loads(attempt.read_bytes(name))
     except ValueError:
         return {}
     return value if isinstance(value, dict) else {}
