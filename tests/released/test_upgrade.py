@@ -34,6 +34,7 @@ EARLIER = {
     "0.17.0": "c120bc10",
     "0.17.1": "fabce3d1",
     "0.17.2": "74707f3d",
+    "0.17.3": "fa857338",
 }
 """The commit of each release."""
 *OLDER, NEWEST = EARLIER

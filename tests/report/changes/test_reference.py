@@ -150,5 +150,5 @@ def test_nothing_worse_does_not_stand_under_a_possible_failure(capfd):
 
 def test_two_folders_with_one_version_have_their_own_names(capfd, monkeypatch):
     monkeypatch.chdir(ROOT / "tests/released")
-    output = read_diff(capfd, "0.11.1/results", "0.11.2/results", "--experiment", "0.11.2")
-    assert output.startswith("From 0.11.1/results to 0.11.2/results, ")
+    output = read_diff(capfd, "0.11.0/results", "0.12.0/results", "--experiment", "0.12.0")
+    assert output.startswith("From 0.11.0/results to 0.12.0/results, ")
