@@ -22,8 +22,8 @@ from lab.observe.node import (
 from lab.observe.turns import parse_turns
 from lab.rules.cgroups import MEMORY_MAX, WEIGHT
 from lab.stages import qos_class
-from lab.stages.common.collecting import inside
-from lab.stages.common.collecting.context import StageContext
+from lab.stages.common.collecting import inside, snapshot
+from lab.stages.common.collecting.context import POD_START_S, StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.values.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.values.pod_values import CGROUP, POD, PODS, convert_file
@@ -35,6 +35,8 @@ POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max
 """The values of the cgroup files that the kubelet sets only with optional features."""
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
 """With `NoSwap`, every container has a swap limit of 0."""
+INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
+"""Adds what the containers see to a snapshot: Downward API variables, memory volumes and the outcome of writes."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
@@ -62,7 +64,7 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 def collect(ctx: StageContext) -> None:
     """Save the same output as the class stage, plus the Node object and additional cgroup files."""
-    qos_class.collect(ctx, "kernel")
+    snapshot.collect(ctx, STAGE, INSIDE)
     ctx.save("node.json", ctx.get_node_json())
     save_extra_files(ctx, "kernel", "files.txt")
 

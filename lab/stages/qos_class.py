@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
 from lab.experiment.model import Experiment
-from lab.kubernetes.client.kubectl import parse_object
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
-from lab.stages import by_name
-from lab.stages.common.admissions import policies
-from lab.stages.common.collecting import admission_waits, displacement, inside
-from lab.stages.common.collecting.context import POD_START_S, RunningPod, StageContext, describe_failures
+from lab.stages.common.collecting import snapshot
+from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.contract import Stage
 from lab.stages.common.pod_use import PodUse
 from lab.stages.common.values.declarations import Field, Record
@@ -29,50 +26,9 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     return experiment.render_stage("class", *STAGE.list_used_pods(experiment), "namespace")
 
 
-def collect(ctx: StageContext, stage: str = "class") -> None:
-    """Start the pods and save their API objects and cgroups."""
-    with displacement.prevent(ctx.cluster, ctx.experiment):
-        ctx.ensure_critical()
-        failures = measure_pods(ctx, stage)
-    if failures:
-        ctx.problems.append(describe_failures(failures))
-
-
-def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
-    """Save the API objects and cgroups of the pods that start. Return the reasons of those that do not."""
-    names = ctx.experiment.select_pods(stage)
-    ctx.apply_objects(by_name[stage])
-    if any(policy.counted for policy in policies.list_policies(by_name[stage], ctx.experiment)):
-        admission_waits.wait_for_quotas(ctx)
-    ctx.delete_other_pods(names)
-    unscheduled = [name for name in names if not ctx.experiment.cases[name].is_placed]
-    running, failures = ctx.start_pods([name for name in names if name not in unscheduled])
-    if unscheduled:
-        failures |= ctx.create_pods(unscheduled)
-    save_snapshot(ctx, stage, names, running)
-    return failures
-
-
-def save_snapshot(
-    ctx: StageContext, stage: str, names: Sequence[str], running: Mapping[str, RunningPod], prefix: str = ""
-) -> None:
-    """Save the list of all pods and the cgroups of these, in files whose names start with ``prefix``."""
-    if stage == "kernel":
-        inside.wait_for_writes(ctx, POD_START_S)
-    pod_list = ctx.kubectl.get_text("pods", "-A")
-    ctx.save(f"{prefix}pods.json", pod_list)
-    uids = {pod.uid for pod in running.values()}
-    started = [pod for pod in parse_object(pod_list)["items"] if pod["metadata"]["uid"] in uids]
-    displacement.check(ctx.cluster, ctx.experiment, started)
-    if stage == "kernel":
-        inside.save(ctx, pod_list, prefix)
-    args = []
-    for name in names:
-        # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
-        uid = running[name].uid if name in running else "none"
-        args.append(f"{name}={uid}")
-    result = ctx.script("pod_cgroups.py", *args, repeatable=True)
-    ctx.save(f"{prefix}cgroups.jsonl", result.stdout)
+def collect(ctx: StageContext) -> None:
+    """Start the pods, and save their Pod objects and cgroup files."""
+    snapshot.collect(ctx, STAGE)
 
 
 def do_classes_agree(node: NodeSnapshot) -> bool | None:

@@ -16,7 +16,7 @@ from lab.nodes.local import provider
 from lab.nodes.ssh import SshHost
 from lab.observe import starvation
 from lab.runner import confinement
-from lab.stages import qos_class
+from lab.stages import kernel
 from lab.stages.common.collecting import context, startup
 from lab.stages.eviction import hog
 from lab.stages.eviction import stage as eviction
@@ -39,7 +39,7 @@ if __name__ == "__main__":
     services.SERVICES_START_S *= slowdown
     context.POD_STOP_S *= slowdown
     startup.SLOW_CONFIRM_S *= slowdown
-    for module in (context, collect, qos_class):
+    for module in (context, collect, kernel):
         module.POD_START_S *= slowdown
     if slowdown > 1:
         # Frequent statistics kept an emulated kubelet so busy that reading them timed out.

@@ -66,61 +66,80 @@ class Disturbance(Generic[ObservationT]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stage(StagePods, Generic[ObservationT]):
-    """One kind of measurement.
+    """One kind of measurement, such as ``cpu``. ``contributing/stages.md`` has a complete example.
 
-    The stamp covers ``version`` (increment it when ``collect`` changes), ``scripts``, ``manifests``, ``settings`` and
-    ``params``. ``settings`` returns what the experiment decides besides the content of its manifests and its objects;
-    the default is the order of the pods.
-    ``validate`` raises UsageError before a node starts. ``seconds`` estimates the duration. A ``quiet`` stage needs
-    exclusive use of this machine.
-
-    ``parse`` reads only raw output, never the current experiment, and raises ParseError if it is malformed. ``record``
-    declares the measured values. Both use None for missing values. ``tables`` and ``notes`` feed all reports and never
-    raise. The stage's plot shows its first table, unless it has a ``chart``.
+    A stage needs ``name``, ``pods`` and the required fields below; all others have defaults. The *observation* is what
+    ``parse`` returns. The *stamp* is the hash of the inputs of an attempt: results with different stamps are not mixed.
     """
 
+    # Required.
     title: str
+    """The heading in reports, such as "QoS class: spec.resources, status and cgroup path"."""
     version: int
+    """Part of the stamp. Increment it when ``collect`` changes."""
     scripts: tuple[str, ...]
+    """The files of ``node-scripts/`` that the stage runs. Their hashes are part of the stamp."""
     manifests: Callable[[Experiment], dict[str, str]]
+    """Returns the YAML of everything that the stage applies, by name. Its hashes are part of the stamp."""
     collect: Callable[[StageContext], None]
+    """Measures on the node and saves the raw output. No other function of a stage does I/O."""
     parse: Callable[[Raw], ObservationT]
+    """Returns the observation, with None for missing values. Raises ParseError if the raw output is malformed.
+
+    It never reads the experiment, which may have been edited since the measurement.
+    """
     record: Record[ObservationT]
+    """Declares the values of the observation, under the names that claims, `lab diff` and `lab export` use."""
     tables: Callable[[ObservationT, Labels], list[Table]]
+    """Returns one version's part of the tables in all reports. It never raises."""
     notes: Callable[[ObservationT, Labels], list[str]]
+    """Returns the sentences below the tables, such as a value that no formula explains. It never raises."""
     seconds: Callable[[Experiment, Options], float]
-    remarks: Callable[[ObservationT], list[str]] = lambda observation: []
-    """Notes that the end of a run leaves out: a verdict gives them if its claim depends on them."""
+    """Estimates the duration of ``collect``, for the plan."""
+
+    # Further inputs. All but ``validate`` and ``configure`` are part of the stamp.
     settings: Callable[[Experiment], dict[str, Any]] | None = None
+    """Returns the values of cases.toml that change the measurement but no manifest. The default is the pods' order."""
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
-    validate: Callable[[Setup], None] = lambda setup: None
+    """Returns the parameters that follow from the flags, such as ``{"reps": 3}``. They become ``ctx.params``."""
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
-    """The node scripts that only some experiments need."""
-    quiet: bool = False
-    max_other_cores: float = MAX_OTHER_WORK
-    """The cores that other work may use while a ``quiet`` stage measures."""
-    fits_one_core: bool = False
-    """Whether its node may be confined to one core of this machine, unless its pods are meant to compete."""
-    measures_time: bool = True
-    """Whether a pause of the run invalidates an attempt."""
-    needs_connection: bool = False
-    """Whether the lab's own watching is the result, so that an outage of the SSH connection is a pause too."""
-    checkpoint: str = ""
-    """A raw file. Once it is saved, the attempt is stored even after a signal or a fault of the node, as failed."""
-    tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
-    """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
-    explain_missing: Callable[[ObservationT], str] = lambda observation: ""
-    """Says in one clause why values are None, if the observation shows that."""
-    is_final: Callable[[ObservationT], bool] = lambda observation: False
-    """Whether the same pods would leave the same values missing in another attempt."""
-    find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
-    describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
-    """Says in one clause what outside the node has changed the values visibly, if anything has."""
-    chart: Callable[[Axes, Columns, Labels], None] | None = None
-    format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
-    """Returns a Markdown table of the pods along an upgrade path, if the observation has one."""
+    """Returns the node scripts that only some experiments need."""
+    validate: Callable[[Setup], None] = lambda setup: None
+    """Raises UsageError if the experiment cannot be measured. It is called before a node starts."""
     configure: Callable[[Experiment], Stage[Any]] | None = None
-    """Returns the stage as an experiment with real images needs it."""
+    """Returns the variant of the stage to run if the experiment sets ``real_images``."""
+
+    # Reporting.
+    remarks: Callable[[ObservationT], list[str]] = lambda observation: []
+    """Returns further notes, such as the formula used. The summary shows them, but the end of a run does not."""
+    tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
+    """Replaces ``tables`` if the stage has too many values to show all. It also gets the names that claims use."""
+    chart: Callable[[Axes, Columns, Labels], None] | None = None
+    """Draws the stage's chart. Without it, the chart shows the first table."""
+    format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
+    """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
+    explain_missing: Callable[[ObservationT], str] = lambda observation: ""
+    """Returns one clause that says why values are None, if the observation shows that."""
+    describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
+    """Returns one clause that says what outside the node has visibly changed the values, if anything has."""
+    find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
+    """Returns the values that might have been measured without an outside influence. Claims are checked on each."""
+
+    # Scheduling: when and where the stage runs, and whether it has to run again.
+    quiet: bool = False
+    """Whether the stage needs this machine for itself. Other local nodes then wait while it measures."""
+    max_other_cores: float = MAX_OTHER_WORK
+    """How many cores other programs on this machine may use while a ``quiet`` stage measures."""
+    fits_one_core: bool = False
+    """Whether a local node may be pinned to one core for this stage. It is not, if the pods are meant to compete."""
+    measures_time: bool = True
+    """Whether an attempt is invalid if the run was paused during it, for example because the laptop was suspended."""
+    needs_connection: bool = False
+    """Whether the lab polls the node for the result, so that an outage of the SSH connection counts as a pause too."""
+    checkpoint: str = ""
+    """The name of a raw file. Once it is saved, the attempt is stored as failed even after Ctrl-C or a node fault."""
+    is_final: Callable[[ObservationT], bool] = lambda observation: False
+    """Returns whether measuring again would leave the same values missing, as for a pod that has no node."""
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the names available to claims."""

@@ -11,7 +11,7 @@ from lab.experiment.model import Experiment
 from lab.observe.turns import TURNS_FILE, format_prefix
 from lab.preparation.submission.quota_trial import sort_by_turn
 from lab.stages import kernel, qos_class
-from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting import displacement, snapshot
 from lab.stages.common.collecting.context import PodGate, StageContext
 from lab.stages.common.contract import Options, Stage
 
@@ -24,7 +24,10 @@ def collect(ctx: StageContext) -> None:
     """Read the cgroups of the pods that run, and record why the others do not."""
     with displacement.prevent(ctx.cluster, ctx.experiment):
         ctx.wait_healthy(allow_other_taints=True)
-        failures = _measure_in_turns(ctx) if "turns" in ctx.params else qos_class.measure_pods(ctx, "kernel")
+        if "turns" in ctx.params:
+            failures = _measure_in_turns(ctx)
+        else:
+            failures = snapshot.measure_pods(ctx, kernel.STAGE, kernel.INSIDE)
     ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 
 
@@ -45,7 +48,7 @@ def _measure_in_turns(ctx: StageContext) -> dict[str, str]:
         ctx.delete_cases(previous)
         admitted = [name for name in sort_by_turn(turn, ctx.experiment) if name not in failures]
         running, stuck = ctx.start_pods(admitted)
-        qos_class.save_snapshot(ctx, "kernel", turn, running, format_prefix(number))
+        snapshot.save(ctx, turn, running, kernel.INSIDE, format_prefix(number))
         failures |= stuck
         previous = admitted
     return failures

@@ -11,7 +11,7 @@ from lab.core.model import NodeError, WaitTimeout
 from lab.experiment.loading import assemble_experiment
 from lab.nodes import host
 from lab.stages import qos_class
-from lab.stages.common.collecting import displacement
+from lab.stages.common.collecting import displacement, snapshot
 from lab.stages.common.collecting.context import StageContext
 from tests.helpers.captures import load
 from tests.kubernetes.pressed_node import PressedNode
@@ -93,7 +93,7 @@ def test_an_eviction_just_before_the_snapshot_fails_the_stage(make_context):
     ctx.kubectl.get_text.return_value = json.dumps({"items": [make_pod(EVICTED)]})
 
     with pytest.raises(NodeError, match="memory pressure on the node kept web from running"):
-        qos_class.measure_pods(ctx, "class")
+        snapshot.measure_pods(ctx, qos_class.STAGE)
 
 
 def test_only_the_taint_of_memory_pressure_has_to_end_before_the_steps(make_context, machine):

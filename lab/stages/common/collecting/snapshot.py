@@ -1,0 +1,69 @@
+"""Start the pods of a stage, and save their Pod objects (``pods.json``) and cgroup files (``cgroups.jsonl``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.kubernetes.client.kubectl import parse_object
+from lab.stages.common.admissions import policies
+from lab.stages.common.collecting import admission_waits, displacement
+from lab.stages.common.collecting.context import RunningPod, StageContext, describe_failures
+from lab.stages.common.pod_use import StagePods
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Extras:
+    """What a stage adds to a snapshot. By default, it adds nothing."""
+
+    wait: Callable[[StageContext], None] = lambda ctx: None
+    """Runs when the pods have started, before anything is read."""
+    save: Callable[[StageContext, str, str], None] = lambda ctx, pod_list, prefix: None
+    """Saves further raw files. It gets the JSON of the PodList, and the prefix for the names of the files."""
+
+
+NO_EXTRAS = Extras()
+
+
+def collect(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS) -> None:
+    """Save a snapshot of the stage's pods, and record as a problem of the attempt which of them did not start."""
+    with displacement.prevent(ctx.cluster, ctx.experiment):
+        ctx.ensure_critical()
+        failures = measure_pods(ctx, stage, extras)
+    if failures:
+        ctx.problems.append(describe_failures(failures))
+
+
+def measure_pods(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS) -> dict[str, str]:
+    """Apply the stage's objects, start its pods and save a snapshot. Return why pods did not start, by their name."""
+    names = stage.pods(ctx.experiment)
+    ctx.apply_objects(stage)
+    if any(policy.counted for policy in policies.list_policies(stage, ctx.experiment)):
+        admission_waits.wait_for_quotas(ctx)
+    ctx.delete_other_pods(names)
+    unscheduled = [name for name in names if not ctx.experiment.cases[name].is_placed]
+    running, failures = ctx.start_pods([name for name in names if name not in unscheduled])
+    if unscheduled:
+        failures |= ctx.create_pods(unscheduled)
+    save(ctx, names, running, extras)
+    return failures
+
+
+def save(
+    ctx: StageContext, names: Sequence[str], running: Mapping[str, RunningPod], extras: Extras, prefix: str = ""
+) -> None:
+    """Save the PodList of all namespaces and the cgroups of the named pods, in files that start with ``prefix``."""
+    extras.wait(ctx)
+    pod_list = ctx.kubectl.get_text("pods", "-A")
+    ctx.save(f"{prefix}pods.json", pod_list)
+    uids = {pod.uid for pod in running.values()}
+    started = [pod for pod in parse_object(pod_list)["items"] if pod["metadata"]["uid"] in uids]
+    displacement.check(ctx.cluster, ctx.experiment, started)
+    extras.save(ctx, pod_list, prefix)
+    args = []
+    for name in names:
+        # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
+        uid = running[name].uid if name in running else "none"
+        args.append(f"{name}={uid}")
+    result = ctx.script("pod_cgroups.py", *args, repeatable=True)
+    ctx.save(f"{prefix}cgroups.jsonl", result.stdout)
