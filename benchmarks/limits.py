@@ -24,7 +24,7 @@ from lab.results.store import read_text
 from lab.tools.tryout.limits.choice import find_need
 from lab.tools.tryout.limits.narration import describe_trial
 from lab.tools.tryout.limits.search import Search
-from lab.tools.tryout.limits.state import Standing
+from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.limits.trials import Target, read_trial
 from lab.tools.tryout.rounds import parse_round
 
@@ -130,7 +130,7 @@ def main(folder: Path, programs: list[str]) -> int:
     written_mib = {program: (WRITTEN_MIB | SERVERS_MIB)[program] for program in programs}
     search = Search.replay(run_lab(folder / "search", archive, written_mib, "--find-limit"))
     searches = {target.pod.rpartition("-")[0]: item for target, item in search.targets.items()}
-    found = {program: int(item.limit_mib) for program, item in searches.items() if item.standing is Standing.FOUND}
+    found = {program: int(item.limit_mib) for program, item in searches.items() if item.standing is SearchStatus.FOUND}
     again = check_limits(folder / "again", archive, found)
     lower = check_limits(folder / "lower", archive, {name: math.floor(size * 2 / 3) for name, size in found.items()})
     rows = []

@@ -34,7 +34,7 @@ class FindingOutcome:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Finding:
+class FindingRow:
     """A row with an outcome for each cell. It has a ``topic`` if the article has a value for any of them."""
 
     label: str
@@ -43,7 +43,7 @@ class Finding:
     topic: str = ""
 
 
-def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[Finding]:
+def list_findings(analysis: Analysis, cells: Sequence[Cell]) -> list[FindingRow]:
     """Return a row for each effect measured on any of these cells, bad effects first."""
     return [_build_finding(analysis, row.claim, row, cells) for row in analysis.effects(cells)]
 
@@ -53,12 +53,12 @@ def is_near(measured: float, published: float) -> bool:
     return math.isclose(measured, published, rel_tol=TOLERANCE, abs_tol=SHARE_NOISE)
 
 
-def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> Finding:
+def _build_finding(analysis: Analysis, claim: Claim, row: EffectRow, cells: Sequence[Cell]) -> FindingRow:
     outcomes = [
         FindingOutcome(text=analysis.word_effect(text, cell, row.stage), good=good)
         for cell, (text, good) in zip(cells, row.texts, strict=True)
     ]
-    plain = Finding(label=row.label, stage=row.stage, outcomes=outcomes)
+    plain = FindingRow(label=row.label, stage=row.stage, outcomes=outcomes)
     if claim.id not in TOPICS or not article_values.has_same_pods(analysis.group.tables[claim.stage]):
         return plain
     attempts = analysis.index_attempts(claim.stage)

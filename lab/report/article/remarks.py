@@ -10,7 +10,7 @@ from lab.core.model import Cell
 from lab.report import article_claims as article
 from lab.report.analysis import PLACEHOLDER, Analysis
 from lab.report.article import values as article_values
-from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, Finding, list_findings
+from lab.report.article.findings import SHARE_NOISE, TOLERANCE, TOPICS, FindingRow, list_findings
 from lab.report.versions import join_with_and, name_cells
 from lab.results.contrast import get_parameters
 from lab.results.reading import Reading
@@ -61,7 +61,7 @@ def describe_agreement(analysis: Analysis) -> str:
     return tally + difference + caveat
 
 
-def _list_failed_cells(analysis: Analysis, finding: Finding, cells: Sequence[Cell]) -> list[Cell]:
+def _list_failed_cells(analysis: Analysis, finding: FindingRow, cells: Sequence[Cell]) -> list[Cell]:
     """Return the cells for which the article has a value, and whose stage ran without giving one."""
     attempts = analysis.index_attempts(finding.stage)
     pairs = zip(cells, finding.outcomes, strict=True)
@@ -101,7 +101,7 @@ def describe_same_miss(analysis: Analysis, claim: Claim) -> str:
     return f"The article missed the same prediction: it measured {article_values.format_range(ratios, '{:.1%}')}."
 
 
-def _describe_setup(analysis: Analysis, findings: Sequence[Finding]) -> str:
+def _describe_setup(analysis: Analysis, findings: Sequence[FindingRow]) -> str:
     stages = {finding.stage for finding in findings}
     differences = []
     for attempt in analysis.group.attempts:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from lab.report.analysis import Analysis
-from lab.report.article.findings import Finding
+from lab.report.article.findings import FindingRow
 from lab.report.tables.grids import Grid
 
 
@@ -66,7 +66,7 @@ class Effects:
 
     title: str
     versions: Sequence[str]
-    findings: Sequence[Finding]
+    findings: Sequence[FindingRow]
     is_linked: bool
 
 

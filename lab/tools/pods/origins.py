@@ -12,10 +12,10 @@ HELM = "helm:"
 _STDIN = "<stdin>"
 _CLUSTER = "cluster"
 
-Group = tuple[str, str]
+FileGroup = tuple[str, str]
 """Files that may be applied together: those of a directory, or those on the command line."""
-_NAMED_FILES: Group = ("named", "files")
-_NAMED_CHARTS: Group = ("named", "charts")
+_NAMED_FILES: FileGroup = ("named", "files")
+_NAMED_CHARTS: FileGroup = ("named", "charts")
 
 
 def is_helm_output(file: str) -> bool:
@@ -37,7 +37,7 @@ class Origins:
         """Record that the command line names a file or a rendered output."""
         self._named.add(file)
 
-    def find_group(self, file: str) -> Group | None:
+    def find_group(self, file: str) -> FileGroup | None:
         """Return the group that a file belongs to, if any."""
         if file == _CLUSTER:
             return None
@@ -48,7 +48,7 @@ class Origins:
             return _NAMED_FILES
         return "directory", folder
 
-    def list_neighbours(self, file: str) -> list[Group]:
+    def list_neighbours(self, file: str) -> list[FileGroup]:
         """Return the groups that a file may be applied with. Charts may be alternatives to each other.
 
         These are the files of its own directory, the files that the command line names and, if that names several

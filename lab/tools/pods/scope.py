@@ -33,7 +33,7 @@ from lab.manifest.workloads import (
     is_built_in,
 )
 from lab.tools.kustomize.kustomizations import Inclusion, Kustomizations
-from lab.tools.pods.origins import Group, Origins, is_helm_output
+from lab.tools.pods.origins import FileGroup, Origins, is_helm_output
 
 POD_SECURITY = "pod-security.kubernetes.io/"
 _POD_FIELDS = frozenset(("containers", "template", "jobTemplate"))
@@ -114,7 +114,7 @@ class Scopes:
         """The objects that pods refer to by name."""
         self._loose: dict[tuple[str, bool], _Definitions] = {}
         """The loose objects in the default namespace, by kind and name and by whether a chart has them."""
-        self._candidates: dict[tuple[Group, str], Candidates] = defaultdict(dict)
+        self._candidates: dict[tuple[FileGroup, str], Candidates] = defaultdict(dict)
         """By group, and by whether they are ``loose``, ``namespaced``, or namespaced and ``kustomized``."""
         self._namespaces: dict[str, set[str]] = defaultdict(set)
         """The namespaces that each unit names."""
@@ -315,7 +315,7 @@ class Scopes:
                     warnings += _describe_spread(member.obj, namespaces)
         return warnings
 
-    def find_candidates(self, file: str, namespace: str | None) -> dict[tuple[Group, str], Candidates]:
+    def find_candidates(self, file: str, namespace: str | None) -> dict[tuple[FileGroup, str], Candidates]:
         """Return the candidates for a pod that is placed in ``namespace``. Some of them may reach it already."""
         if not self._candidates:
             return {}

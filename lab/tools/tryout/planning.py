@@ -31,7 +31,7 @@ USED_MIB = 1000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Group:
+class VersionGroup:
     """The versions that run the same workloads. A chart can render other pods for each version."""
 
     workloads: Sequence[Workload]
@@ -52,7 +52,7 @@ class Group:
 class PodPlan:
     """Where each workload goes."""
 
-    groups: Sequence[Group]
+    groups: Sequence[VersionGroup]
     invalid: Sequence[Workload]
     """No version accepts these, so they need no node."""
     unmeasured: Sequence[Unmeasured]
@@ -91,10 +91,10 @@ def plan_pods(trial: Trial, workloads: Sequence[Workload], judged: Judged, folde
     return PodPlan(groups=groups, invalid=invalid, unmeasured=unmeasured)
 
 
-def plan_without_pods(trial: Trial, cells: tuple[Cell, ...], folders: ExitStack) -> Group:
+def plan_without_pods(trial: Trial, cells: tuple[Cell, ...], folders: ExitStack) -> VersionGroup:
     """Return a group that has no stage yet, for remote nodes that only judge the objects."""
     lab = _make_empty_lab(trial, folders)
-    return Group(workloads=(), plan=set_parallel(_build_plan(cells, (), keeps=False), lab, None), lab=lab)
+    return VersionGroup(workloads=(), plan=set_parallel(_build_plan(cells, (), keeps=False), lab, None), lab=lab)
 
 
 def _find_machine(trial: Trial, folders: ExitStack) -> MachineSize | None:
@@ -142,7 +142,7 @@ def _plan_group(
     counted: Sequence[Workload],
     machine: MachineSize | None,
     folder: Path,
-) -> Group:
+) -> VersionGroup:
     mode = trial.mode
     submitted = sorted([*workloads, *counted], key=lambda workload: workload.number) if counted else workloads
     tables = dict(trial.mode.build_tables(trial.chosen_size))
@@ -175,7 +175,7 @@ def _plan_group(
     plan = set_parallel(plan, lab, None, USED_MIB + needs.memory_mib)
     validate(plan, lab)
     stage_names = tuple(stage.name for stage in stages)
-    return Group(workloads=workloads, plan=plan, lab=lab, stage_names=stage_names, counted=counted)
+    return VersionGroup(workloads=workloads, plan=plan, lab=lab, stage_names=stage_names, counted=counted)
 
 
 def _mark_verdict(stage: Stage) -> Stage:

@@ -21,7 +21,7 @@ from lab.tools.check.server_answers import format_answers, parse_answers
 from lab.tools.check.submitting import submit
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.tryout.judged import VersionAnswers
-from lab.tools.tryout.planning import Group
+from lab.tools.tryout.planning import VersionGroup
 from lab.tools.tryout.run import Ran
 
 DISCOVERY_FILE = "discovery.json"
@@ -32,7 +32,7 @@ Version 2 left out what an overlay repeats, and named every release ``release-na
 """
 
 
-def add_stage(group: Group, source: InputParts) -> Group:
+def add_stage(group: VersionGroup, source: InputParts) -> VersionGroup:
     """Return a group whose nodes first judge the objects. All but the charts is planned before a node costs money."""
     planned = plan_questions(source).submissions
     collect = partial(_collect, planned, source, group.submitted)

@@ -9,7 +9,7 @@ from lab.core.files import explain_os_error
 from lab.core.model import EXIT_NODE, EXIT_OK, Cell, Interrupted, LabError, NodeError, combine_exit_codes
 from lab.results.reading import Reading
 from lab.runner.run import read_results, run_plan
-from lab.tools.tryout.planning import Group
+from lab.tools.tryout.planning import VersionGroup
 from lab.tools.tryout.unmeasured import Unmeasured
 
 
@@ -17,7 +17,7 @@ from lab.tools.tryout.unmeasured import Unmeasured
 class Ran:
     """A group, what it has stored by stage, and the exit code of its nodes. An ``error`` has ended the whole run."""
 
-    group: Group
+    group: VersionGroup
     stored: Mapping[str, Sequence[Reading]]
     code: int
     error: LabError | Interrupted | None = None
@@ -48,7 +48,7 @@ class Ran:
         ]
 
 
-def run_groups(groups: Sequence[Group], on_kept: Callable[[str], None]) -> list[Ran]:
+def run_groups(groups: Sequence[VersionGroup], on_kept: Callable[[str], None]) -> list[Ran]:
     """Run one group after the other. An error that concerns all nodes, or a signal, leaves the later ones out."""
     results = []
     error: LabError | Interrupted | None = None
@@ -65,7 +65,7 @@ def run_groups(groups: Sequence[Group], on_kept: Callable[[str], None]) -> list[
     return results
 
 
-def _read(group: Group) -> dict[str, list[Reading]]:
+def _read(group: VersionGroup) -> dict[str, list[Reading]]:
     by_stage: dict[str, list[Reading]] = {stage.name: [] for stage in group.plan.stages}
     readings = read_results(group.plan, group.lab, ())
     for reading in sorted(readings, key=lambda reading: group.plan.cells.index(reading.cell)):

@@ -11,7 +11,7 @@ from lab.tools.tryout.limits.bounds import FULL_NODE
 from lab.tools.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
 from lab.tools.tryout.limits.narration import describe_limit, format_limit
 from lab.tools.tryout.limits.search import EXTENSION, Search
-from lab.tools.tryout.limits.state import LimitSearch, Standing
+from lab.tools.tryout.limits.state import LimitSearch, SearchStatus
 from lab.tools.tryout.limits.trials import Target, is_meant_to_complete, read_mib
 from lab.tools.tryout.memory import has_pressure_counters
 from lab.tools.tryout.rounds import POD_LEVEL, Round
@@ -187,7 +187,7 @@ def _list_caveats(search: Search, target: Target) -> list[str]:
         caveats.append(
             f"With the page cache it used {format_size(cached_mib)}, so it may have less room for its files."
         )
-    broken = search.select(Standing.AT_BOUND, Standing.OTHER_PROBLEM)
+    broken = search.select(SearchStatus.AT_BOUND, SearchStatus.OTHER_PROBLEM)
     if names := [other.title for other in search.list_related(target) if other in broken]:
         caveats.append(f"It may need more once {', '.join(names)} works.")
     listening = _find_last_survived(search, target).list_listening(target.pod)
@@ -204,9 +204,9 @@ def _list_caveats(search: Search, target: Target) -> list[str]:
 def explain_no_limit(search: Search, target: Target) -> str:
     """Return why a container gets no limit, and what to do about it."""
     item = search.targets[target]
-    if item.standing is Standing.OPEN:
+    if item.standing is SearchStatus.OPEN:
         return f"the search has not ended after {len(item.trials)} rounds. Try it with fewer pods."
-    if item.standing is Standing.LOWER_BOUND:
+    if item.standing is SearchStatus.LOWER_BOUND:
         return _describe_lower_bound(item)
     last = item.trials[-1]
     floor = choice.find_floor(item.trials)
@@ -245,7 +245,7 @@ def _explain_failure(item: LimitSearch, floor: Trial) -> str:
     lowest = min(failures, key=lambda trial: trial.limit_mib)
     limits = dict.fromkeys(describe_limit(trial.limit_mib) for trial in (lowest, floor))
     sentences = [f"{floor.detail.rstrip('. ')}."]
-    if item.standing is Standing.OTHER_PROBLEM or floor.limit_mib == NO_LIMIT:
+    if item.standing is SearchStatus.OTHER_PROBLEM or floor.limit_mib == NO_LIMIT:
         extent = "no limit" if floor.limit_mib == NO_LIMIT else "no limit up to that"
         sentences.append(f"It failed {' and '.join(limits)}, so {extent} helps.")
         if item.obstacle and item.obstacle != FULL_NODE:

@@ -22,7 +22,7 @@ from lab.tools.tryout.limits import choice, sharing
 from lab.tools.tryout.limits.bounds import FULL_NODE, Bounds, Room
 from lab.tools.tryout.limits.choice import NO_LIMIT, Purpose, Trial, TrialOutcome, Wish
 from lab.tools.tryout.limits.resources import list_changes
-from lab.tools.tryout.limits.state import LimitSearch, Standing
+from lab.tools.tryout.limits.state import LimitSearch, SearchStatus
 from lab.tools.tryout.limits.trials import Target, has_thrashed_early, read_limit_mib, read_mib, read_trial
 from lab.tools.tryout.rounds import POD_LEVEL, Round, parse_round, split_raw
 
@@ -67,9 +67,9 @@ class Search:
     @property
     def needs_round(self) -> bool:
         """Whether a limit is still open, and the number of rounds allows another."""
-        return bool(self.select(Standing.OPEN)) and len(self.rounds) < MOST_ROUNDS
+        return bool(self.select(SearchStatus.OPEN)) and len(self.rounds) < MOST_ROUNDS
 
-    def select(self, *standings: Standing) -> list[Target]:
+    def select(self, *standings: SearchStatus) -> list[Target]:
         """Return the targets with these standings."""
         return [target for target, item in self.targets.items() if item.standing in standings]
 
@@ -81,8 +81,8 @@ class Search:
     def add(self, watch: Round) -> None:
         """Record a round. A limit is found only as long as the newest whole round confirms it."""
         self.rounds.append(watch)
-        self.found_before = self.select(Standing.FOUND)
-        active = self.select(Standing.OPEN, Standing.FOUND)
+        self.found_before = self.select(SearchStatus.FOUND)
+        active = self.select(SearchStatus.OPEN, SearchStatus.FOUND)
         trials = {target: self._read_trial(watch, target) for target in self.targets}
         judged = {target: self._judge(target, trials) for target in active}
         for target in active:
@@ -92,8 +92,8 @@ class Search:
         sharing.take_turns(self.targets, self.list_related)
         used_mib = {target: self._measure(target) for target in self.targets}
         sharing.assign_limits(self.targets, Room(bounds=self.bounds, first=self.rounds[0], used_mib=used_mib))
-        for target in self.select(Standing.OPEN, Standing.FOUND):
-            self.targets[target].standing = Standing.FOUND if self._is_confirmed(target) else Standing.OPEN
+        for target in self.select(SearchStatus.OPEN, SearchStatus.FOUND):
+            self.targets[target].standing = SearchStatus.FOUND if self._is_confirmed(target) else SearchStatus.OPEN
 
     def _read_trial(self, watch: Round, target: Target) -> Trial:
         has_pod_limit = Target(target.pod, POD_LEVEL) in self.targets
@@ -163,14 +163,14 @@ class Search:
             # The wish stays as it is, so the round is repeated.
             recent = [earlier.outcome for earlier in item.trials[-MOST_STARVED_ROUNDS:]]
             if recent == [TrialOutcome.STARVED] * MOST_STARVED_ROUNDS:
-                item.standing = Standing.OTHER_PROBLEM
+                item.standing = SearchStatus.OTHER_PROBLEM
         elif is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
-            item.standing = Standing.OTHER_PROBLEM
+            item.standing = SearchStatus.OTHER_PROBLEM
         elif trial.outcome.is_failure and trial.limit_mib == NO_LIMIT:
-            item.standing = Standing.AT_BOUND
+            item.standing = SearchStatus.AT_BOUND
             item.obstacle = FULL_NODE
         elif trial.outcome is TrialOutcome.UNSETTLED and not self._extend_duration():
-            item.standing = Standing.LOWER_BOUND
+            item.standing = SearchStatus.LOWER_BOUND
         else:
             item.wish = choice.choose_limit(item.trials, self.compute_least(target), self._compute_testable(target))
 

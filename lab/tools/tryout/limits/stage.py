@@ -24,7 +24,7 @@ from lab.tools.tryout.limits.bounds import Bounds
 from lab.tools.tryout.limits.narration import describe_round
 from lab.tools.tryout.limits.resources import apply_changes, list_changes
 from lab.tools.tryout.limits.search import BOUNDS_FILE, Search
-from lab.tools.tryout.limits.state import Standing
+from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.rounds import POD_LEVEL
 from lab.workloads.watch import collect as watch
@@ -53,7 +53,7 @@ class EarlyEnd:
 
     def _list_open(self, statuses: Mapping[str, Status]) -> list[Target]:
         if self._search:
-            return self._search.select(Standing.OPEN)
+            return self._search.select(SearchStatus.OPEN)
         return [Target(pod, name) for pod, status in statuses.items() for name in status.containers or [POD_LEVEL]]
 
 

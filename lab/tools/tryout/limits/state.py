@@ -9,7 +9,7 @@ from lab.tools.tryout.limits.bounds import Obstacle
 from lab.tools.tryout.limits.choice import Trial, Wish
 
 
-class Standing(enum.Enum):
+class SearchStatus(enum.Enum):
     """Whether the search for one limit goes on, and how it has ended."""
 
     OPEN = enum.auto()
@@ -30,7 +30,7 @@ class LimitSearch:
 
     limit_mib: float
     wish: Wish
-    standing: Standing = Standing.OPEN
+    standing: SearchStatus = SearchStatus.OPEN
     trials: list[Trial] = field(default_factory=list)
     obstacle: Obstacle | None = None
     is_waiting: bool = False
@@ -39,4 +39,4 @@ class LimitSearch:
     @property
     def is_given_up(self) -> bool:
         """Whether no limit will be recommended."""
-        return self.standing not in (Standing.OPEN, Standing.FOUND)
+        return self.standing not in (SearchStatus.OPEN, SearchStatus.FOUND)

@@ -31,7 +31,7 @@ from lab.tools.tryout.limits.choice import TrialOutcome
 from lab.tools.tryout.limits.narration import describe_trial, format_limit
 from lab.tools.tryout.limits.resources import list_changes, merge_memory
 from lab.tools.tryout.limits.search import Search, is_cut_short
-from lab.tools.tryout.limits.state import LimitSearch, Standing
+from lab.tools.tryout.limits.state import LimitSearch, SearchStatus
 from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import advice, conditions, events, logs, quotas
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
@@ -103,7 +103,7 @@ def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading, job
     outcomes = {trial.outcome for item in search.targets.values() for trial in item.trials}
     if conditions.get_watched(reading).is_user_mode and TrialOutcome.FAILED in outcomes:
         console.show(UNREPRESENTATIVE, "dim")
-    found = search.select(Standing.FOUND)
+    found = search.select(SearchStatus.FOUND)
     if any(not (find_idle(search, target) or find_unfinished(search, target, jobs)) for target in found):
         console.show(f"\n{OWN_LOAD}", "yellow")
 
@@ -202,7 +202,7 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs:
 
 def _explain_missing_limit(search: Search, target: Target, jobs: Set[str]) -> str | None:
     """Return why a target has no tested limit, or None if it has one."""
-    if search.targets[target].standing is not Standing.FOUND:
+    if search.targets[target].standing is not SearchStatus.FOUND:
         return explain_no_limit(search, target)
     unfinished = find_unfinished(search, target, jobs)
     return explain_unfinished(search, target, unfinished) if unfinished else None

@@ -15,7 +15,7 @@ from lab.tools.pods.load import collect_workloads
 from lab.tools.tryout.limits.choice import TrialOutcome
 from lab.tools.tryout.limits.resources import apply_changes, list_changes
 from lab.tools.tryout.limits.search import Search
-from lab.tools.tryout.limits.state import Standing
+from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.limits.trials import Target
 from lab.tools.tryout.output import images, limit
 from lab.tools.tryout.rounds import POD_LEVEL, split_raw
@@ -180,7 +180,7 @@ def test_a_container_is_not_blamed_for_being_unready_when_the_round_ends_early()
 def test_a_rejected_pod_is_not_taken_for_one_that_ran_out_of_memory():
     raw = read_rounds("cache", 2)
     raw["round-2-pods-1.json"] = json.dumps({"items": []})
-    assert Search.replay(raw).targets[API].standing is Standing.OTHER_PROBLEM
+    assert Search.replay(raw).targets[API].standing is SearchStatus.OTHER_PROBLEM
 
 
 def test_missing_pressure_counters_are_named(show):

@@ -12,7 +12,7 @@ from lab.manifest.pods import make_pod_name
 from lab.observe.starvation import Bottleneck, Starvation
 from lab.tools.tryout.limits import trials
 from lab.tools.tryout.limits.search import MOST_ROUNDS
-from lab.tools.tryout.limits.state import Standing
+from lab.tools.tryout.limits.state import SearchStatus
 from lab.tools.tryout.output import limit
 from lab.workloads.watch import parser
 from lab.workloads.watch.parser import parse
@@ -157,7 +157,7 @@ def test_a_container_that_stalls_on_memory_has_not_survived(answer):
 
 def test_reading_files_again_only_at_the_start_is_settled_by_a_longer_watch():
     node = make_node(holds(20, reread=lambda second: 100))
-    assert node.search().select(Standing.FOUND)
+    assert node.search().select(SearchStatus.FOUND)
     assert (list_limits(node), node.durations) == ([64, 64], [12, 36])
 
 
@@ -204,7 +204,7 @@ def test_a_heap_that_fills_late_gets_only_a_lower_bound(answer):
 
 def test_a_slow_start_gets_a_longer_watch_and_no_other_limit():
     node = make_node(holds(20, ready_s=20))
-    assert node.search().select(Standing.FOUND)
+    assert node.search().select(SearchStatus.FOUND)
     assert (list_limits(node), node.durations) == ([64, 64], [12, 36])
 
 
@@ -225,7 +225,7 @@ def test_a_container_that_never_becomes_ready_gets_the_duration_to_try(answer):
 )
 def test_the_highest_limit_that_a_limit_range_allows_is_tried(rule, limits):
     node = make_node(holds(71), limit_range(*rule), request=32)
-    assert node.search().select(Standing.FOUND)
+    assert node.search().select(SearchStatus.FOUND)
     assert list_limits(node) == limits
 
 
@@ -264,7 +264,7 @@ def test_a_written_limit_with_a_thin_margin_says_what_to_change(answer):
 
 def test_a_peak_that_follows_the_limit_does_not_raise_it_forever():
     node = make_node(lambda limit: Life(used=lambda second: 0.9 * limit + 30), limit=128)
-    assert node.search().select(Standing.FOUND)
+    assert node.search().select(SearchStatus.FOUND)
     assert 1.25 * 300 <= list_limits(node)[-1] <= 640
 
 
@@ -273,21 +273,21 @@ def test_seven_pods_need_no_more_rounds_than_the_slowest():
     pods = [pod(f"web{number}", container(limit=32)) for number in range(7)]
     together = SimulatedNode(pods, programs).search()
     alone = [SimulatedNode([item], programs).search() for item in pods]
-    assert len(together.select(Standing.FOUND)) == 7
+    assert len(together.select(SearchStatus.FOUND)) == 7
     assert len(together.rounds) == max(len(search.rounds) for search in alone) == 5
 
 
 def test_seven_broken_pods_need_two_rounds():
     pods = [pod(f"web{number}", container(limit=64)) for number in range(7)]
     node = SimulatedNode(pods, {f"web{number}/app": exits(1) for number in range(7)})
-    assert len(node.search().select(Standing.OTHER_PROBLEM)) == 7
+    assert len(node.search().select(SearchStatus.OTHER_PROBLEM)) == 7
     assert len(node.history) == 2
 
 
 def test_a_search_does_not_lose_its_margin_to_the_trials_of_another():
     pods = [pod("small", container(limit=64)), pod("heap", container(limit=64))]
     node = SimulatedNode(pods, {"small/app": holds(300), "heap/app": fills_heap(40)}, node_mib=700)
-    assert len(node.search().select(Standing.FOUND)) == 2
+    assert len(node.search().select(SearchStatus.FOUND)) == 2
     assert list_limits(node, "small/app")[-1] >= 375
 
 
@@ -296,7 +296,7 @@ def test_a_search_does_not_lose_its_margin_to_the_trials_of_another():
 def test_a_client_that_fails_with_its_database_keeps_its_limit(database, names):
     programs = {"client/app": holds(20, needs="db/app"), "db/app": database}
     node = SimulatedNode([pod(name, container(limit=64)) for name in names], programs, has_services=True)
-    assert len(node.search().select(Standing.FOUND)) == 2
+    assert len(node.search().select(SearchStatus.FOUND)) == 2
     assert list_limits(node, "client/app")[-1] == 64
 
 
@@ -382,7 +382,7 @@ def test_the_node_is_not_full_of_limits_that_nothing_uses():
     pods = [pod("broken", container(limit=2048, request=64)), pod("web", container(limit=64), initContainers=[setup])]
     programs = {"broken/app": exits(1), "web/app": holds(500), "web/setup": holds(500, exit_code=0, end_s=3)}
     search = SimulatedNode(pods, programs, node_mib=1000).search()
-    assert [search.targets[target].limit_mib for target in search.select(Standing.FOUND)] == [640, 640]
+    assert [search.targets[target].limit_mib for target in search.select(SearchStatus.FOUND)] == [640, 640]
 
 
 def test_a_lower_bound_is_not_the_limit_of_a_probe(answer):
@@ -501,10 +501,10 @@ def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answe
     search = limit.Search.replay(node.raw)
     assert len(node.history) < MOST_ROUNDS
     assert node.refusals == []
-    assert (code == 0) == (len(search.select(Standing.FOUND)) == len(needs))
+    assert (code == 0) == (len(search.select(SearchStatus.FOUND)) == len(needs))
     for target, item in search.targets.items():
         need_mib = needs[target.title]
-        if item.standing is not Standing.FOUND:
+        if item.standing is not SearchStatus.FOUND:
             assert is_bounded or need_mib == NO_LIMIT
             continue
         results = [outcomes[target.title] for outcomes in node.history]
