@@ -1,1 +1,1 @@
-"""Stored attempts: writing, migrating and reading them."""
+"""Write, migrate and read attempts: the stored output of one measurement stage on one Kubernetes version."""

@@ -1,7 +1,7 @@
 """Read and write ``attempts.tar.xz``, which holds the files of many attempts under their usual paths.
 
-The side experiments ship their references in this form, and `tar -xf` restores the folders. The lab reads an archive
-in memory, so it needs no cache and writes nothing. It never writes one itself: ``scripts/pack.py`` does.
+The experiments in ``experiments/`` ship their results in this form, and `tar -xf` restores the folders. The lab reads
+an archive in memory, so it needs no cache and writes nothing. Only ``scripts/pack.py`` writes archives.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ def read_files(archive: Path) -> Files:
 
 @lru_cache(maxsize=2)
 def _unpack(compressed: bytes) -> Files:
-    """A command lists its results several times. Raise ValueError if the data is damaged."""
+    """Return the contents of the files in a tar.xz archive, by path. Raise ValueError if the data is damaged.
+
+    The result is cached, because a command lists its results several times.
+    """
     import lzma
     import tarfile
 

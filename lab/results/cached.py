@@ -1,4 +1,4 @@
-"""A results folder for a command that looks at it again and again, while other processes add attempts."""
+"""A results store with a cache, for commands that read it repeatedly while other processes add attempts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from lab.results.store import Attempt, Store
 
 
 class CachedStore(Store):
-    """Verifies, parses and judges each attempt once. That is safe, because a sealed attempt never changes."""
+    """A Store that verifies, parses and judges each attempt only once, since a stored attempt never changes."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -19,7 +19,10 @@ class CachedStore(Store):
         self._readings: dict[Path, Reading] = {}
 
     def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
-        """Return the attempt in a folder, or that of these files of an archive. Raise ResultsError if it is damaged."""
+        """Return the attempt in ``folder``, loading it only once. Raise ResultsError if it is damaged.
+
+        For an attempt inside an archive, ``packed`` has the contents of its files.
+        """
         if folder not in self._attempts:
             self._attempts[folder] = super().load(folder, packed)
         return self._attempts[folder]

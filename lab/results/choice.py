@@ -1,10 +1,12 @@
-"""Choose the user's attempts for the table of one stage on one kind of node.
+"""Choose which of the user's stored attempts a report shows, if a stage was measured more than once.
 
-A result is found by its files, then by its flags, and only then by its age. For example, a user measures ``cpu`` on
-two versions, and then
+An attempt is preferred first for matching the experiment's current files, then for having the same flags as those of
+the other Kubernetes versions, and only then for being newer. For example, a user measures ``cpu`` with three
+repetitions on two versions.
 
-* edits a pod and repeats one version: the table is mixed until the edit is undone, or the other version follows.
-* repeats one version with ``--reps 1``: the table keeps the three repetitions, which both versions have.
+If the user then edits a pod and repeats one version, the table mixes different inputs until the edit is undone or the
+other version is repeated too. If the user instead repeats one version with ``--reps 1``, the table keeps the three
+repetitions, which both versions have.
 """
 
 from __future__ import annotations
@@ -28,43 +30,47 @@ Stored = TypeVar("Stored", bound=Attempt)
 
 @dataclass(frozen=True, eq=False)
 class Candidate(Generic[Stored]):
-    """A valid attempt, which is compared with today's files at most once."""
+    """A stored attempt that a report could show, with its cached comparison against the experiment's current files."""
 
     attempt: Stored
     experiment: Experiment
 
     @cached_property
     def key(self) -> tuple[Facts, str, Cell]:
-        """Its entry in the grid."""
+        """The node type, stage and cell (Kubernetes version with feature gates). One attempt is shown for each key."""
         return get_choice_key(self.attempt)
 
     @cached_property
     def flags(self) -> tuple[object, ...]:
-        """The inputs that come from flags such as ``--reps``."""
+        """The attempt's values of the inputs that ``--order`` and ``--reps`` set; None for one that it lacks."""
         return tuple(self.attempt.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
     @cached_property
     def identity(self) -> Identity:
-        """What it has measured."""
+        """What the attempt measured: its input hashes, its settings and its node, in a form that can be compared."""
         return identify(self.attempt, self.experiment)
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """How it differs from what its own command would measure today."""
+        """How the attempt differs from a new run with the same flags and the experiment's current files."""
         return compare_with_today(self.attempt, self.identity, self.experiment)
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """The inputs that were edited since."""
+        """The names of the inputs, such as ``manifest/web``, that the user has edited since the measurement."""
         return self.difference.inputs
 
     def compare(self, other: Candidate[Stored]) -> tuple[str, ...]:
-        """Return the user's inputs in which two attempts differ."""
+        """Return the names of the user's inputs, such as ``manifest/web``, in which the two attempts differ."""
         return compare(self.identity, other.identity).inputs
 
 
 def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
-    """Return an attempt for each cell in which the user has any, and whether their inputs differ."""
+    """Pick one of the user's attempts for each column of a stage's table. Also return whether their inputs differ.
+
+    ``cells`` has one list for each Kubernetes version with its feature gates, sorted by :func:`rank`. A list with only
+    results that ship with the lab is skipped.
+    """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
     fitting = [list_samples(ranked) for ranked in cells]
     if table := _find_shared_flags(fitting):
@@ -76,7 +82,11 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 
 
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
-    """Return the user's newest attempt for each set of flags: of today's files, or else of the newest files."""
+    """Return the user's newest attempt for each combination of ``--reps`` and ``--order``.
+
+    ``ranked`` has the attempts of one stage and Kubernetes version, newest first. Only those that match the
+    experiment's current files are considered or, if none does, those with the same files as the newest.
+    """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)
 
@@ -92,7 +102,10 @@ def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[St
 
 
 def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
-    """Return the newest attempts that all cells have with the same inputs, or none."""
+    """Return one attempt from each list in ``cells``, such that all have the same inputs and flags.
+
+    The set with the newest attempt is preferred. Return an empty list if there is no such set.
+    """
     for newest in sorted(chain.from_iterable(cells), key=lambda candidate: rank(candidate.attempt)):
         table = [sample for samples in cells for sample in samples if not sample.compare(newest)]
         if len(table) == len(cells):
@@ -101,17 +114,23 @@ def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Can
 
 
 def rank(attempt: Attempt) -> tuple[bool, float, int]:
-    """Return a key that sorts the user's attempts before the reference, and the newest first."""
+    """Return a sort key that puts the user's attempts before those that ship with the lab, and the newest first."""
     return attempt.is_reference, -attempt.started_unix, -attempt.number
 
 
 def get_facts(attempt: Attempt) -> Facts:
-    """Return the environment facts that must match. A missing fact matches only a missing fact."""
+    """Return the type of an attempt's node as sorted pairs, such as ``("provider", "local")`` and ``("vcpus", "2")``.
+
+    Attempts can share a table only if these are equal, so a missing fact matches only a missing fact.
+    """
     return tuple(sorted(attempt.environment.must_agree.items()))
 
 
 def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:
-    """Return the kind of node, stage and cell, for which one attempt is chosen."""
+    """Return an attempt's node type, stage and cell (Kubernetes version with feature gates).
+
+    Of all attempts with the same key, reports show only one.
+    """
     return get_facts(attempt), attempt.stage, attempt.cell
 
 

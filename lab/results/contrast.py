@@ -1,4 +1,4 @@
-"""Say whether two stored attempts may be compared, and what else than Kubernetes can explain a difference between them.
+"""Say whether two stored attempts are comparable, and what besides Kubernetes could explain a difference.
 
 Whoever shows two attempts side by side prints what :func:`contrast` returns. For example, for a ``cpu`` attempt of a
 local node and one of a busy droplet, it could have:
@@ -23,7 +23,10 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
-"""These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
+"""The recorded properties of a node that may differ between the attempts in one table; reports then say so.
+
+They do differ between k3s releases, and between droplets.
+"""
 PARAMETER = "param/"
 MAX_VALUE_CHARS = 40
 NOT_RECORDED = "not recorded"
@@ -31,7 +34,10 @@ NOT_RECORDED = "not recorded"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contrast:
-    """What differs between attempts, and what disturbed them, in words."""
+    """What besides Kubernetes differs between two measurements, and what disturbed them, as texts for a report.
+
+    An example of such a text is ``containerd (2.1.9 / 2.2.0)``.
+    """
 
     inputs: tuple[str, ...] = ()
     environment: tuple[str, ...] = ()
@@ -40,7 +46,7 @@ class Contrast:
     """Differences that do not keep attempts from sharing a table."""
     disturbances: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    """Those of the verdicts."""
+    """The warnings attached to the attempts' verdicts, each as ``claim ID on VERSION: warning``."""
 
     @property
     def is_comparable(self) -> bool:
@@ -54,7 +60,7 @@ class Contrast:
 
 
 def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
-    """Contrast two attempts of one stage."""
+    """Return what besides Kubernetes differs between two attempts of one stage, and what disturbed either of them."""
     old = identify(first, experiment)
     new = identify(second, experiment)
     difference = compare(old, new)
@@ -81,7 +87,7 @@ def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
-    """Return the contrast of several pairs of attempts, with each text once."""
+    """Merge several Contrast objects into one, without duplicate texts."""
     texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}
     for part in contrasts:
         for name, collected in texts.items():
@@ -90,7 +96,7 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
 
 
 def list_doubts(attempt: Reading) -> Contrast:
-    """Return the part of a contrast that one attempt decides alone: its disturbances and warnings."""
+    """Return a Contrast with only one attempt's disturbances, such as CPU steal time, and its verdicts' warnings."""
     causes = [attempt.problem]
     if attempt.observation is not None:
         causes.append(by_name[attempt.stage].describe_disturbance(attempt.observation))
@@ -109,7 +115,7 @@ def get_software(attempt: Attempt) -> dict[str, str]:
 
 
 def get_parameters(attempt: Attempt) -> dict[str, str]:
-    """Return the sampling parameters of an attempt, by names such as ``cpu pairs``."""
+    """Return an attempt's sampling parameters, keyed by stage and name, as in ``{"cpu pairs": "3"}``."""
     parameters = {}
     for name, value in attempt.stamp.inputs.items():
         if name.startswith(PARAMETER):
@@ -140,7 +146,11 @@ def _format_software(first: Attempt, second: Attempt) -> list[str]:
 
 
 def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
-    """Nodes that run in parallel slow each other down, which matters only to a stage that has durations."""
+    """Return a text such as ``steps: nodes in parallel (1 / 2)`` if that number differs between two attempts.
+
+    Parallel nodes slow each other down. That matters only for durations, so the list is empty unless both attempts
+    measured some.
+    """
     name = f"{first.stage}: nodes in parallel"
     old, new = (
         {name: attempt.extra.get("side_by_side", f"{NOT_RECORDED}, {attempt.run_id}")} for attempt in (first, second)

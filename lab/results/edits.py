@@ -1,4 +1,4 @@
-"""Name the files and flags behind the inputs in which attempts differ."""
+"""Translate the names of changed inputs, such as ``manifest/web``, into the files and flags that the user edited."""
 
 from __future__ import annotations
 
@@ -12,13 +12,17 @@ from lab.results.identity.compare import RUN_INPUTS, name_inputs
 from lab.results.store import Attempt
 
 SOURCE_FILES = "source_files"
-"""The key in an attempt's ``extra`` of the checksums of ``manifests/``. Releases before 0.16 lack it."""
+"""The key in ``Attempt.extra`` that holds the checksum of each file in ``manifests/``; absent before lab 0.16."""
 CASES = "cases.toml"
 _OUTSIDE_MANIFESTS = (*RUN_INPUTS, node_scripts.PREFIX, "program/")
 
 
 def name_edits(inputs: Collection[str], attempts: Iterable[Attempt], experiment: Experiment) -> str:
-    """Return a text such as ``manifests/pod.yaml.j2, --reps``. Without checksums, it names each possible file."""
+    """Return the files and flags behind the changed ``inputs``, as in ``manifests/pod.yaml.j2, --reps``.
+
+    The file checksums stored in ``attempts`` show which files were edited. Without those, all files that could be the
+    cause are listed, joined by "or".
+    """
     names = [name_inputs([name]) for name in inputs if name.startswith(_OUTSIDE_MANIFESTS)]
     possible: set[str] = set()
     for name in inputs:
@@ -36,7 +40,7 @@ def name_edits(inputs: Collection[str], attempts: Iterable[Attempt], experiment:
 
 
 def _list_sources(name: str, experiment: Experiment) -> list[str]:
-    """Return the files that can change an input of a stamp, relative to ``manifests/``."""
+    """Return the files that can affect an input such as ``manifest/web``, relative to ``manifests/``."""
     key = name.removeprefix("manifest/")
     case = experiment.cases.get(key)
     if key == "[stages.dry-run]":

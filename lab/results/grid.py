@@ -1,4 +1,4 @@
-"""The grid of kind of node, cell and stage. The plan, ``--missing``, each ending and the summary read it.
+"""Arrange the stored attempts by node type, cell (Kubernetes version with feature gates) and stage, for all reports.
 
 :func:`build_grid` takes what the experiment asks for and all attempts, so a gap is an entry too. For example, a user
 interrupts a local run of ``class`` and ``cpu``, and then measures ``class`` of one version on a droplet:
@@ -45,35 +45,43 @@ from lab.stages import by_name, list_default_names
 
 @dataclass(frozen=True, kw_only=True)
 class ResultGrid(Generic[Stored]):
-    """Every attempt is ``chosen``, ``replaced``, ``set_aside``, ``invalid`` or ``unknown``.
+    """The stored attempts by node type, cell (Kubernetes version with feature gates) and stage.
 
-    ``stages`` are those of the experiment, or None if its files cannot be read.
+    Each such combination is an entry, for which reports show one attempt: the ``chosen`` one. The others are in
+    ``replaced``, ``set_aside``, ``invalid`` or ``unknown``. ``stages`` names the experiment's stages, and is None if
+    its files cannot be read.
     """
 
     experiment: Experiment
     stages: Sequence[str] | None
     read: Callable[[Stored], Reading]
-    """Judging is slow, so it waits until somebody asks for a standing."""
+    """The function that parses and judges an attempt. It is slow, so it is called only when verdicts are needed."""
     candidates: Mapping[tuple[Facts, str, Cell], Sequence[Candidate[Stored]]]
-    """The valid attempts of each entry, in the order of :func:`rank`."""
+    """The valid attempts for each node type, stage and cell: the user's own first, and of those the newest."""
     winners: Sequence[Candidate[Stored]]
     mixed: Sequence[Sequence[Candidate[Stored]]]
-    """The user's winners of each stage and kind of node whose inputs differ. Reports refuse them."""
+    """Sets of the user's attempts that belong in one table but have different inputs. Reports refuse these.
+
+    This happens if a manifest is edited and only some Kubernetes versions are measured again.
+    """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
-    """Attempts of the reference, with the inputs in which they differ from the user's."""
+    """The attempts that ship with the lab but are not shown, because their inputs differ from the user's.
+
+    Each is paired with the names of the differing inputs, such as ``manifest/web``.
+    """
     invalid: tuple[Stored, ...]
     unknown: tuple[Stored, ...]
     """Attempts of stages that this release does not have."""
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The attempt of each entry that has one, in the order of :func:`rank`."""
+        """The attempt selected for each node type, stage and cell: the user's own first, and of those the newest."""
         return tuple(winner.attempt for winner in self.winners)
 
     @property
     def trials(self) -> list[Stored]:
-        """The user's attempts that fit today's files, but have other flags than the chosen ones."""
+        """The user's attempts that match the current files, but are not shown as ``--reps`` or ``--order`` differ."""
         trials = []
         for winner in self.winners:
             for sample in list_samples(self.candidates[winner.key]):
@@ -100,18 +108,25 @@ class ResultGrid(Generic[Stored]):
 
     @cached_property
     def groups(self) -> tuple[Group, ...]:
-        """The tables of the kinds of node that are not mixed, in the order of the reports."""
+        """The result tables, grouped by node type, in the order in which reports show them.
+
+        A node type is left out if the user's attempts for one of its tables have different inputs (see ``mixed``).
+        """
         refused = {get_facts(table[0].attempt) for table in self.mixed}
         return form_groups([standing for standing in self._measured if standing.kind not in refused])
 
     @property
     def attempts(self) -> list[Reading]:
-        """The attempts in the tables."""
+        """All attempts that the reports show in their tables, parsed and judged."""
         return [attempt for group in self.groups for attempt in group.attempts]
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """The user's entries. A stage of a version needs a run only if no kind of node has it, and only on one."""
+        """The state, such as current or missing, of each stage on each version and node type that the user measured.
+
+        For a stage and Kubernetes version, ``needs_run`` is set on at most one node type, and on none if some node type
+        already has a usable result.
+        """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
         covered = {get_question(standing) for standing in measured if not standing.needs_run}
@@ -127,7 +142,10 @@ class ResultGrid(Generic[Stored]):
         return standings
 
     def find_better_kinds(self) -> dict[Facts, Facts]:
-        """Map each kind of node on which a stage has failed to another of its provider on which that has worked."""
+        """Map each node type on which a stage failed to another one on which the same stage and version succeeded.
+
+        Both types are of the same provider, for example two droplet sizes.
+        """
 
         def identify(standing: Standing) -> tuple[object, ...]:
             return dict(standing.kind).get("provider"), standing.cell, standing.stage
@@ -151,9 +169,11 @@ class ResultGrid(Generic[Stored]):
     def look_up(
         self, cell: Cell, stage: str, plan: Callable[[], Identity], *, with_reference: bool = False
     ) -> Standing:
-        """Return the entry that a run would fill, with the attempt that has its flags if there is one.
+        """Return whether a stage on one Kubernetes version has an up-to-date result, as a Standing with that attempt.
 
-        ``plan`` returns what the run would measure, for which it may have to ask the provider.
+        ``plan`` returns what a new run would measure. It is called only if there are attempts to compare, because it
+        may query the provider. An attempt with the same flags is preferred. With ``with_reference``, the results that
+        ship with the lab count too.
         """
         winners = [winner for winner in self.winners if winner.key[1:] == (stage, cell)]
         winners = [winner for winner in winners if with_reference or not winner.attempt.is_reference]
@@ -168,7 +188,7 @@ class ResultGrid(Generic[Stored]):
         return assess(self.read(best.attempt), best.identity, compare(best.identity, planned))
 
     def find_previous(self, attempt: Stored) -> Stored | None:
-        """Return the user's newest attempt of the same entry before this one."""
+        """Return the user's previous attempt with the same node type, stage and Kubernetes setup, or None."""
         candidates = self.candidates.get(get_choice_key(attempt), ())
         earlier = (other.attempt for other in candidates if rank(other.attempt) > rank(attempt))
         return next((other for other in earlier if not other.is_reference), None)
@@ -180,7 +200,11 @@ def build_grid(
     claimed: Sequence[str] = (),
     read: Callable[[Stored], Reading] = lambda attempt: cast(Reading, attempt),
 ) -> ResultGrid[Stored]:
-    """Sort attempts into the grid. ``claimed`` are the stages of the claims; readings need no ``read``."""
+    """Arrange attempts by node type, Kubernetes version and stage, and select the one to show for each.
+
+    ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses and judges an attempt, and can be omitted
+    if the attempts are already Reading objects.
+    """
     ranked = sorted(attempts, key=rank)
     known = [attempt for attempt in ranked if attempt.stage in by_name]
     valid = [Candidate(attempt, experiment) for attempt in known if attempt.is_counted and not attempt.quick]
@@ -231,9 +255,10 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the inputs in which an attempt differs from the others of its stage and kind of node.
+    """Return the inputs that keep ``reference``, an attempt that ships with the lab, out of the reports.
 
-    Once the user has results, the reference must also fit the experiment's files.
+    These are the inputs in which it differs from the selected attempts (``winners``) of the same stage and node type.
+    If the user has any results, inputs that were edited since it was measured count too.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

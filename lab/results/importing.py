@@ -1,4 +1,7 @@
-"""Import the attempts that another machine has stored. Planning changes nothing, so a caller can still refuse."""
+"""Import the attempts that another machine has stored.
+
+:func:`plan_import` writes nothing, so a caller can still cancel before :func:`store_offers` copies them.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,11 @@ from lab.results.store import Attempt, Store
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
-    """An attempt of another folder, with the validity that it has here. It ``is_new`` unless the store has it."""
+    """An attempt from another results folder that is proposed for import.
+
+    ``attempt.is_counted`` says whether it is valid under the local CLAIM.md. ``prior`` has the claims that existed when
+    it started, and ``is_new`` is false if the local store already has it.
+    """
 
     attempt: Attempt
     prior: PriorClaims
@@ -20,10 +27,10 @@ class Offer:
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
-    """Decide which attempts are new beside the ``known`` ones, and which are valid.
+    """Return an Offer for each attempt to import, which says whether it is valid and not yet among ``known``.
 
-    An attempt is valid only if the local claims are committed and all of them predate it. One that was invalid
-    when it was first imported is new again once it is valid.
+    An attempt is valid only if the local claims are committed and all of them predate it. One that was invalid when it
+    was first imported is new again once it is valid.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}

@@ -1,4 +1,4 @@
-"""Recover the claim digests of attempts that did not record them (formats 1 and 2).
+"""Work out which claims existed when an old attempt was measured. Storage formats 1 and 2 did not record that.
 
 The attempts stay unchanged. Their digests go to ``claims.json`` next to them, keyed by the hash of their SHA256SUMS.
 Incomplete history never makes a wrong answer permanent: a verified entry lists only claims that provably existed and
@@ -27,19 +27,22 @@ _LATE = (
     "the claim was not committed before this attempt started",
     "the claim was written in this form after the measurement",
 )
-"""Reasons in format 1 verdicts that `lab judge` stored for claims newer than the attempt."""
+"""The reasons in an old ``verdict.json`` (format 1) which show that a claim was written after the measurement."""
 
 
 @dataclass(frozen=True, slots=True)
 class PriorClaims:
-    """The claims that existed when an attempt started. If ``assumed``, they are merely the oldest known claims."""
+    """The digests of the claims in CLAIM.md that existed when an attempt started.
+
+    ``assumed`` means that there is no evidence, and the oldest known claims were taken instead.
+    """
 
     digests: frozenset[str]
     assumed: bool = False
 
 
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
-"""Never stored."""
+"""The result if nothing shows which claims existed when an attempt started. It is never written to a file."""
 
 
 def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
@@ -81,7 +84,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """Store the prior claims of all attempts that did not record them."""
+    """Write to ``claims.json`` which claims existed at the start of each old attempt that did not record them.
+
+    An answer without evidence is written only with ``store_assumed``.
+    """
     for attempt in attempts:
         prior = find_prior_claims(attempt, file)
         if store_assumed or not prior.assumed:
@@ -89,7 +95,11 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
-    """Write the attempt's entry in the sidecar, unless it needs none, nothing is known, or it is not ours to write."""
+    """Record in the ``claims.json`` next to an attempt's folder which claims existed when it started.
+
+    Nothing is written if the attempt records them itself, if they are undetermined, or if the attempt is in
+    ``_reference/`` or in an archive.
+    """
     if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return
     if reference.is_in_folder(attempt.path) or attempt.packed is not None:

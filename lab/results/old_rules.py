@@ -38,18 +38,22 @@ from lab.results.store import Attempt
 from lab.stages.common.admissions.records import read_admissions
 
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
-"""These took all stored text as complete."""
+"""The releases of the lab that treated stored logs as complete, and did not record what was cut or masked."""
 _REAL_IMAGES = "script/pod_watch.py"
-"""An input of exactly the attempts that have logs, and that these releases masked."""
+"""The stamp input that identifies an attempt of releases up to 0.4.0 that has container logs and masked text."""
 _LAST_WITH_WRITTEN_RESTARTS = 5
-"""The revision of release 0.7.1."""
+"""The last revision of the lab (release 0.7.1) in which ``restarts`` was the plain ``restartCount``."""
 _LAST_WITH_ONLY_SNAPSHOTS = 7
 """The last revision in which the steps stage did not watch the pods."""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
-    """Return the raw output with its rules. ``folder`` is that of the experiment."""
+    """Return an attempt's raw files by name, plus an empty entry for each OldRule that applies to it.
+
+    These entries tell the parsers to read the output as the release that measured it did. ``folder`` is the
+    experiment's folder.
+    """
     raw = attempt.raw()
     rules = []
     if attempt.release in _RELEASES_WITHOUT_GAPS and _REAL_IMAGES in attempt.stamp.inputs:
@@ -66,7 +70,11 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
 
 
 def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
-    """A stamp has the names of manifests but not their kinds. Only an unchanged manifest can tell its kind."""
+    """Return whether an old attempt may have applied a Secret, so that ``***`` in its output may be a mask.
+
+    The attempt records the names of its manifests but not their kinds. The answer is therefore True unless the
+    experiment's files are unchanged and show that none of those manifests is a Secret.
+    """
     names = {key.removeprefix("manifest/") for key in attempt.stamp.inputs if key.startswith("manifest/")}
     objects = names.difference(_NOT_OBJECTS, read_admissions(raw))
     if not objects:

@@ -18,14 +18,18 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 SUBSTITUTED_KEYS = "substituted_keys"
-"""The key in an attempt's ``extra`` of the lines about the keys of cases.toml that its stage did not honour."""
+"""The key in ``Attempt.extra`` that holds the warnings about settings and policies that the stage did not honour."""
 UNSTARTABLE = "unstartable.txt"
-"""The raw file of a failed attempt with the pods that Kubernetes does not run as they are written."""
+"""The raw file in which a failed attempt lists the pods that Kubernetes cannot run as they are written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
-    """A warning for the claims on the value ``name``, if the ``aspect`` of their verdicts depends on an old rule."""
+    """A warning to add to a verdict if an old attempt would be judged differently by today's rules.
+
+    It applies to claims that read the value ``name``, such as ``restarts``. ``aspect`` selects the part of the
+    judgement that is compared with and without the old ``rule``.
+    """
 
     rule: OldRule
     name: str
@@ -68,7 +72,10 @@ _CAVEATS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Attempt):
-    """An attempt with the fields of :class:`lab.claims.judge.Judged`."""
+    """A stored attempt together with what is computed from its raw output: the parsed values and the verdicts.
+
+    See :class:`lab.claims.judge.Judged` for the added fields.
+    """
 
     observation: object | None
     view: Mapping[str, Any] | None
@@ -81,7 +88,11 @@ class Reading(Attempt):
 
     @property
     def would_fail_again(self) -> bool:
-        """Whether it is incomplete because of its pods or claims, and not because of anything that passes."""
+        """Whether the attempt failed or has an UNKNOWN verdict, and measuring again would not change that.
+
+        That is so if the cause lies in the pods or the claims, such as a pod that cannot start, and not in a temporary
+        condition such as a busy machine.
+        """
         if self.is_complete or self.has_later_claims:
             return False
         if self.problem:
@@ -103,7 +114,7 @@ class Reading(Attempt):
 
     @property
     def exit_code(self) -> int:
-        """The exit code of a run with only this attempt. A failed stage is unknown even without claims."""
+        """The exit code of a run with only this attempt. A failed stage counts as UNKNOWN, even if it has no claims."""
         codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
         if not self.is_complete:
             codes.append(EXIT_UNKNOWN)

@@ -1,4 +1,7 @@
-"""Decide whose an attempt is. Its run decides, wherever it lies: ``shipped_runs.txt`` lists those of the reference."""
+"""Tell the attempts that ship with the lab (the reference) from those that the user has measured.
+
+An attempt belongs to the reference if ``shipped_runs.txt`` lists its run ID, whichever folder it is in.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,12 @@ from pathlib import Path
 from lab.core.model import JSON
 
 FOLDER = "_reference"
-"""The folder in ``results/`` in which the reference ships. No command writes there."""
+"""The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key with which 0.9.0 marked what ``--add`` took from that folder. Copies keep it if their run is not listed."""
+"""The key in ``stamp.json`` that marks a copy of a shipped attempt whose run ``shipped_runs.txt`` does not list.
+
+Release 0.9.0 set it on whatever ``--add`` imported from ``_reference/``.
+"""
 
 
 def is_reference(record: JSON) -> bool:
@@ -20,7 +26,10 @@ def is_reference(record: JSON) -> bool:
 
 
 def is_damaged_reference(path: Path) -> bool:
-    """Return whether a damaged attempt is of the reference. Without a readable stamp, only its place can tell."""
+    """Return whether the damaged attempt in the folder ``path`` is one that ships with the lab.
+
+    If its ``stamp.json`` is unreadable, the answer is whether the folder is below ``_reference/``.
+    """
     try:
         return is_reference(json.loads((path / "stamp.json").read_bytes()))
     except (OSError, KeyError, TypeError, ValueError):
@@ -28,12 +37,12 @@ def is_damaged_reference(path: Path) -> bool:
 
 
 def is_in_folder(path: Path) -> bool:
-    """Return whether the folder of an attempt, ``<cell>/<stage>/<attempt>``, lies in the reference's folder."""
+    """Return whether the folder of an attempt, ``<cell>/<stage>/<attempt>``, is directly below ``_reference/``."""
     return path.parent.parent.parent.name == FOLDER
 
 
 @cache
 def read_shipped_runs() -> frozenset[str]:
-    """Return the IDs of the runs that any release has shipped."""
+    """Return the run IDs in ``shipped_runs.txt``: the runs whose results any release of the lab has included."""
     lines = Path(__file__).with_name("shipped_runs.txt").read_text(encoding="utf-8").splitlines()
     return frozenset(line for line in lines if not line.startswith("#"))

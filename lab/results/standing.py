@@ -1,4 +1,4 @@
-"""An entry of the grid: where a stage of a cell stands, and whether it needs a run.
+"""The state of one stage on one Kubernetes version: whether its result is up to date, and whether it needs a run.
 
 For example, a user measures ``class`` and ``cpu``, interrupts ``eviction``, and then edits a pod of ``cpu``. Now
 ``class`` is CURRENT, ``cpu`` is CHANGED and ``eviction`` is MISSING. If the user undoes the edit, ``cpu`` is CURRENT.
@@ -19,12 +19,15 @@ from lab.results.reading import Reading
 
 
 class State(StrEnum):
-    """The first of these that applies. The values appear in the JSON of `lab plan`."""
+    """Whether a stage has an up-to-date result on a Kubernetes version, and if not, why.
+
+    If several members apply, the first one is used. The values appear in the JSON of `lab plan`.
+    """
 
     ELSEWHERE = "elsewhere"
-    """There is no attempt, and the entry of another kind of node stands for it."""
+    """This node type has no attempt, but the same stage and version have one, or will get one, on another type."""
     REMOVED = "removed"
-    """The experiment does not have the stage."""
+    """The stage was measured, but is not among the experiment's current stages."""
     MISSING = "missing"
     CHANGED = "changed"
     FAILED = "failed"
@@ -35,21 +38,24 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """The state of a stage in a cell, and the attempt that decides it."""
+    """The state of one stage on one Kubernetes version, such as current or missing, with the attempt it is based on."""
 
     kind: Facts = ()
-    """The kind of node. It is empty for one that a plan has yet to boot."""
+    """The node type, as pairs such as ``("provider", "local")``. Empty for a planned stage without an attempt."""
     cell: Cell
     stage: str
     state: State = State.MISSING
     attempt: Reading | None = None
     identity: Identity | None = None
     changes: tuple[str, ...] = ()
-    """The user's inputs that differ, by their names in a stamp."""
+    """The user's inputs that have changed since the attempt was measured, such as ``manifest/web``."""
     has_other_release: bool = False
-    """Whether this release would measure it differently, even if another state comes first."""
+    """Whether this release of the lab would measure the stage differently, or set up the node differently.
+
+    It can be true even if ``state`` is CHANGED or FAILED, which take precedence over OTHER_RELEASE.
+    """
     needs_run: bool = True
-    """Whether it lacks a result, and a run with today's files could give one. ``--missing`` measures exactly these."""
+    """Whether a usable result is lacking and a new run could give one. ``--missing`` measures exactly these."""
 
     def explain(self, experiment: Experiment) -> str:
         """Return the state in a few words."""
@@ -66,7 +72,10 @@ class Standing:
 
 
 def assess(attempt: Reading, identity: Identity, difference: IdentityDifference) -> Standing:
-    """Return the standing of an attempt that has this difference from what a run would measure."""
+    """Return the state of a stored attempt, such as CURRENT, CHANGED or FAILED, and whether it needs a new run.
+
+    ``difference`` says how the attempt differs from what a run would measure now.
+    """
     has_other_release = bool(difference.release or difference.setup)
     if difference.inputs:
         state = State.CHANGED

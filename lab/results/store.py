@@ -43,7 +43,7 @@ FORMAT = 3
 """The format version of new attempts. Older formats remain readable."""
 SUMS = "SHA256SUMS"
 QUICK_RUN = "a quick run"
-"""Why the attempts of such a run do not count."""
+"""The reason that reports give for not counting an attempt that was measured with ``--quick``."""
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
@@ -70,7 +70,10 @@ _RESTORE_ADD_OR_MOVE = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """A sealed attempt with verified checksums. Times are ISO 8601, UTC."""
+    """The stored output of one stage, measured once on one Kubernetes version, with verified checksums.
+
+    It corresponds to a folder such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``. Times are ISO 8601, UTC.
+    """
 
     path: Path
     cell: Cell
@@ -86,17 +89,20 @@ class Attempt:
     exclusion_reasons: tuple[str, ...]
     extra: JSON
     release: str = ""
-    """The version of the lab that measured it."""
+    """The version of the lab that measured the attempt, such as ``0.9.0``."""
     is_reference: bool = False
-    """Whether it came with the lab, and is therefore not the user's."""
+    """Whether the attempt ships with the lab, as opposed to having been measured by the user."""
     claim_digests: frozenset[str] | None = None
-    """The claims that existed when it started; None in formats 1 and 2."""
+    """The digests of the claims that existed when the attempt started; None in storage formats 1 and 2."""
     files: tuple[str, ...] = ()
     """The verified files, relative to ``path``."""
     stray_files: tuple[str, ...] = ()
     """Files that SHA256SUMS does not list. They are never read."""
     packed: archive.Files | None = field(default=None, compare=False, repr=False)
-    """The contents of its files if it is in an archive. ``path`` is then the folder that `tar -xf` would create."""
+    """The contents of the attempt's files if it was read from ``attempts.tar.xz``, or else None.
+
+    For such an attempt, ``path`` is the folder that `tar -xf` would create.
+    """
 
     @property
     def place(self) -> str:
@@ -105,12 +111,12 @@ class Attempt:
 
     @property
     def location(self) -> str:
-        """The path of its folder, relative to the results."""
+        """The attempt's ``cell/stage/folder`` path, prefixed with ``_reference/`` if it is in that folder."""
         return f"{reference.FOLDER}/{self.place}" if reference.is_in_folder(self.path) else self.place
 
     @property
     def measurement(self) -> tuple[Cell, str, str]:
-        """What an attempt has in common with its copies, and with no other attempt."""
+        """The cell, stage and start time, which identify a measurement even after it is copied to another folder."""
         return self.cell, self.stage, self.started
 
     @property
@@ -124,12 +130,12 @@ class Attempt:
         return _RawFiles(self, names)
 
     def read_bytes(self, name: str) -> bytes:
-        """Return one of its files, such as ``raw/pods.json``, from its folder or its archive."""
+        """Return the content of one of the attempt's files, such as ``raw/pods.json``, from disk or its archive."""
         return _read_file(self.path, self.packed, name)
 
 
 class _RawFiles(Mapping[str, str]):
-    """Reads a file when it is first looked up. Most parts of a report need only a few."""
+    """The text of an attempt's raw files by file name. Each is read on first access, as reports need only a few."""
 
     def __init__(self, attempt: Attempt, paths: Sequence[str]) -> None:
         self._attempt = attempt
@@ -152,7 +158,7 @@ class _RawFiles(Mapping[str, str]):
 
 
 class Store:
-    """A results folder."""
+    """Reads and writes the attempts in a results folder, such as ``results/``."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -174,7 +180,11 @@ class Store:
         release: str = __version__,
         is_reference: bool = False,
     ) -> AttemptWriter:
-        """Start an attempt. With ``scratch``, its raw output stays below that folder until it is sealed."""
+        """Start a new attempt, and return the writer that takes its raw output.
+
+        With ``scratch``, the output is collected below that folder, and reaches the results only when
+        :meth:`AttemptWriter.seal` is called.
+        """
         folder = self._get_folder(quick) / cell.name / stage
         reasons = list(dict.fromkeys([*exclusions, *environment.invalid_reasons]))
         record: JSON = {
@@ -204,9 +214,10 @@ class Store:
         stage: str | None = None,
         on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
     ) -> list[Attempt]:
-        """Load the sealed attempts by cell, stage and number, those in the reference's folder last.
+        """Load the stored attempts, sorted by cell, stage and number, with those in ``_reference/`` last.
 
-        Raise ResultsError if one is corrupt, unless it is of the reference, on which a run does not depend.
+        Raise ResultsError if one is corrupt. A corrupt attempt that ships with the lab is skipped instead, and its
+        error is passed to ``on_damaged_reference``.
         """
         attempts = []
         for results in self._list_result_folders(quick):
@@ -224,11 +235,17 @@ class Store:
         return attempts
 
     def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
-        """Return the attempt in a folder, or that of these files of an archive. Raise ResultsError if it is damaged."""
+        """Return the attempt in ``folder``. Raise ResultsError if it is damaged.
+
+        For an attempt inside an archive, ``packed`` has the contents of its files.
+        """
         return _load(folder, packed)
 
     def list_remnants(self) -> list[Path]:
-        """Return the folders that have the name of an attempt but none of its files, unless an archive has those."""
+        """Return the leftover folders that are named like an attempt but contain none of an attempt's files.
+
+        A folder whose attempt is in ``attempts.tar.xz`` is not listed.
+        """
         remnants = []
         for results in self._list_result_folders(quick=False):
             packed = _read_packed_attempts(results, on_damaged_reference=lambda error: None)
@@ -240,7 +257,7 @@ class Store:
         return root, root / reference.FOLDER
 
     def adopt(self, attempt: Attempt, run_id: str) -> Attempt:
-        """Store an attempt of another results folder under a new name here."""
+        """Copy an attempt from another results folder into this one as part of run ``run_id``, and return the copy."""
         writer = self.begin(
             cell=attempt.cell,
             stage=attempt.stage,
@@ -261,12 +278,15 @@ class Store:
             return writer.seal()
 
     def write_record(self, run_id: str, name: str, record: JSON) -> None:
-        """Store the run record of one cell."""
+        """Write ``record``, the durations of one node's phases, to ``_runs/<run_id>/<name>.json``."""
         folder = self._get_folder(record["options"]["quick"])
         write_atomically(folder / "_runs" / run_id / f"{name}.json", format_json(record))
 
     def records(self) -> list[JSON]:
-        """Load the records of all runs, oldest first. They only feed estimates, so damaged ones are skipped."""
+        """Load the phase durations that earlier runs have written to ``_runs/``, oldest first.
+
+        They serve only for time estimates, so damaged files are skipped.
+        """
         paths: list[Path] = []
         for quick in (False, True):
             paths += self._get_folder(quick).glob("_runs/*/[!.]*.json")
@@ -299,9 +319,10 @@ class Store:
 
 
 class AttemptWriter:
-    """An attempt in progress. Leaving the ``with`` block without :meth:`seal` leaves no file among the results.
+    """Collects the raw output of a running stage. :meth:`seal` then adds it to the results as an attempt.
 
-    Raw output below ``scratch`` is kept in that case, so a lost node or SIGKILL needs no cleanup and loses nothing.
+    Leaving the ``with`` block without sealing leaves no file among the results. Raw output below ``scratch`` is kept in
+    that case, so a lost node or SIGKILL needs no cleanup and loses nothing.
     """
 
     def __init__(self, folder: Path, record: JSON, scratch: Path | None) -> None:
@@ -338,7 +359,10 @@ class AttemptWriter:
         return f"raw/{name}" in self._raw_files
 
     def seal(self) -> Attempt:
-        """Complete the attempt and store it under the next number and its token."""
+        """Write ``stamp.json`` and the checksums, move the attempt into the results atomically, and return it.
+
+        Its folder is named after the next free number and a random token, as in ``0002-7c1e09ab``.
+        """
         with name_failure(self._folder):
             if self.path != self._partial:
                 # The scratch folder can be on another file system, and only a rename is atomic.
@@ -369,7 +393,7 @@ class AttemptWriter:
 
 
 def now() -> str:
-    """Return the current time in the stored format."""
+    """Return the current UTC time in ISO 8601, with milliseconds."""
     return datetime.now(UTC).isoformat(timespec="milliseconds")
 
 
@@ -399,7 +423,7 @@ def _list_numbered(results: Path) -> list[Path]:
 def _read_packed_attempts(
     results: Path, on_damaged_reference: Callable[[ResultsError], None]
 ) -> dict[Path, archive.Files]:
-    """Return the files of each attempt in the archive of a results folder, by the folder that it stands for."""
+    """Return the files of each attempt in a folder's ``attempts.tar.xz``, by the path it would be extracted to."""
     try:
         files = archive.read_files(results / archive.NAME)
     except ResultsError as error:
@@ -432,14 +456,20 @@ def _flush(path: Path) -> None:
 
 
 def _is_remnant(folder: Path) -> bool:
-    """Git keeps the folder of a removed attempt if that has an untracked file, such as ``.DS_Store``."""
+    """Return whether a folder is only the leftover of a deleted attempt, without checksums, stamp or raw output.
+
+    Git keeps the folder of a removed attempt if it contains an untracked file, such as ``.DS_Store``.
+    """
     if (folder / SUMS).exists() or (folder / "stamp.json").exists():
         return False
     return not any(path.suffix in _OUTPUT_SUFFIXES for path in folder.glob("raw/[!.]*"))
 
 
 def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return an attempt's listed and unlisted files. Raise ResultsError if a listed file is missing or modified."""
+    """Check an attempt against its SHA256SUMS, and return the names of the files listed there and of the others.
+
+    Raise ResultsError if a listed file is missing or modified.
+    """
     present = _list_files(folder) if packed is None else set(packed)
     if SUMS not in present:
         raise ResultsError(_describe_damage(folder, missing=[SUMS]))
@@ -478,7 +508,10 @@ def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str
 
 
 def _describe_damage(folder: Path, *, missing: Collection[str] = (), changed: Collection[str] = ()) -> str:
-    """Name the damaged files and the remedy. An ignore rule can explain a missing file, but not a changed one."""
+    """Return the error message for a damaged attempt: which files are missing or changed, and what to do.
+
+    For missing files it also suggests `git add -f`, because a .gitignore rule may have left them out.
+    """
     findings = []
     if missing:
         findings.append(f"missing: {', '.join(sorted(missing))}")

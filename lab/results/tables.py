@@ -1,7 +1,7 @@
-"""Arrange the attempts of the grid in tables, in the order of the reports.
+"""Arrange the selected attempts in tables, one for each stage, in the order in which reports show them.
 
-:class:`StageTable` enforces that a table holds attempts of one stage, stamp and node setup. The user's attempts
-and the reference form separate groups, so no headline, count or range of values draws on both.
+:class:`StageTable` enforces that the attempts in a table have the same stage, input hashes and node setup. The user's
+attempts and those that ship with the lab form separate groups, so no headline, count or range of values draws on both.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ from lab.results.store import Attempt
 
 @dataclass(frozen=True, kw_only=True)
 class StageTable:
-    """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
+    """The results of one stage, with a column for each Kubernetes version, in order of version.
+
+    Creating one raises ResultsError if the attempts differ in stage, inputs or node type.
+    """
 
     standings: tuple[Standing, ...]
 
@@ -43,12 +46,12 @@ class StageTable:
 
     @cached_property
     def identities(self) -> Mapping[str, Identity]:
-        """Their identities by cell name."""
+        """What each attempt measured (input hashes, settings and node), by cell name such as ``upstream-v1.37.1``."""
         return {standing.cell.name: standing.identity for standing in self.standings if standing.identity}
 
     @property
     def is_removed(self) -> bool:
-        """Whether the experiment does not have its stage."""
+        """Whether the table's stage is not among the experiment's stages."""
         return self.standings[0].state is State.REMOVED
 
     def __post_init__(self) -> None:
@@ -77,12 +80,12 @@ class StageTable:
 
     @property
     def setup(self) -> node_setup.NodeSetup:
-        """What the lab supplied to the nodes of these attempts."""
+        """The kernel build that these attempts ran on, if it was the lab's own, and whether Services were running."""
         return self.identities[self.attempts[0].cell.name].setup
 
     @property
     def experiment_error(self) -> str:
-        """Why it is unknown whether these attempts are current, or an empty string."""
+        """The error that prevents comparing these attempts with the experiment's files, or an empty string."""
         for identity in self.identities.values():
             if identity.experiment_error:
                 return identity.experiment_error
@@ -90,25 +93,28 @@ class StageTable:
 
     @property
     def key(self) -> tuple[str, Facts]:
-        """What tables of one stage and environment have in common if their columns may stand side by side."""
+        """The digest of the inputs, and the node setup (kernel build and Services), that the attempts share.
+
+        Two tables of one stage and node type may be shown as one if their keys are equal.
+        """
         return _get_table_key(self.identities[self.attempts[0].cell.name])
 
     @property
     def inputs(self) -> str:
-        """A short digest of the stamp that its attempts share."""
+        """A 12-character digest of the inputs, such as manifests and node scripts, of the table's first attempt."""
         return self.format_inputs(self.attempts[0])
 
     def format_inputs(self, attempt: Attempt) -> str:
-        """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
+        """Return a 12-character digest of an attempt's inputs and of the later changes to the lab that affect it."""
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """Results of one environment, which ``facts`` defines: either the user's or the reference.
+    """One table for each stage, all from one node type (``facts``), and either the user's or shipped with the lab.
 
-    ``main_tables`` is set for those that are apart only because of the lab: its release, or what it supplied. It holds
-    the tables from which they are apart, by stage.
+    Attempts from another release of the lab, or with another node setup, form an extra group. Its ``main_tables`` are
+    the tables of the main group, by stage. In the main group itself, that field is empty.
     """
 
     facts: Mapping[str, str]
@@ -122,22 +128,22 @@ class Group:
 
     @property
     def is_current(self) -> bool:
-        """Whether it has results of the experiment's files as they are now."""
+        """Whether at least one of the tables was measured with the experiment's files as they are now."""
         return not all(table.changes for table in self.tables.values())
 
     @property
     def origin(self) -> tuple[Facts, bool]:
-        """The environment and the owner, which a group shares with those that it supersedes."""
+        """The node type, and whether the results ship with the lab. A main group and its extra groups share this."""
         return tuple(self.facts.items()), self.is_reference
 
     @property
     def is_superseded(self) -> bool:
-        """Whether the environment has other tables of the same stages, which come first."""
+        """Whether this group is secondary: other tables of its stages and node type (``main_tables``) come first."""
         return bool(self.main_tables)
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether a table differs from the main one in what the stage does."""
+        """Whether another release of the lab measured one of these tables differently from that in ``main_tables``."""
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
             if table.inputs != main.inputs:
@@ -145,7 +151,7 @@ class Group:
         return False
 
     def describe_other_setup(self) -> list[str]:
-        """Describe how the nodes differed from those of the main tables."""
+        """Return sentences on how the nodes differed from those of ``main_tables``, in kernel build or Services."""
         texts = []
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -162,11 +168,11 @@ class Group:
 
     @property
     def standings(self) -> list[Standing]:
-        """The entries of all stages."""
+        """The state, such as current or changed, of each column in each of the group's tables."""
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
-        """Return the questions to which it has a complete answer that fits today's files."""
+        """Return the (version, feature gates, stage) of each complete result that matches the current files."""
         attempts = [attempt for attempt in self.attempts if not self.tables[attempt.stage].changes]
         return {get_question(attempt) for attempt in attempts if attempt.is_complete}
 
@@ -178,18 +184,25 @@ class Group:
 
 
 def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
-    """Return what the entries of several kinds of node have in common: v1.37.1+k3s1 is v1.37.1."""
+    """Return the Kubernetes version, feature gates and stage of a result, as a key that ignores the node type.
+
+    The distribution's suffix is dropped, so ``v1.37.1+k3s1`` and ``v1.37.1`` give the same key.
+    """
     return Version.parse(entry.cell.version).plain, entry.cell.changes, entry.stage
 
 
 def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
-    """Return the tables of one run, whether or not its attempts count."""
+    """Arrange the attempts of one run in groups of tables, including those that a summary would exclude."""
     candidates = [Candidate(attempt, experiment) for attempt in sorted(attempts, key=rank)]
     return form_groups([assess(entry.attempt, entry.identity, entry.difference) for entry in candidates])
 
 
 def form_groups(standings: Sequence[Standing]) -> tuple[Group, ...]:
-    """Arrange ranked standings: the user's first, and of those the kind of node with the most current results."""
+    """Arrange results in tables by stage, and the tables in groups by node type.
+
+    The user's groups come before those that ship with the lab. Within each, the node type with the most up-to-date
+    results is first.
+    """
     pairs = [((standing.kind, standing.attempt.is_reference), standing) for standing in standings if standing.attempt]
     origins = []
     for (facts, _), members in group_pairs(pairs).items():
@@ -206,7 +219,10 @@ def _count_current(groups: Sequence[Group]) -> int:
 
 
 def _split_by_release(standings: Sequence[Standing]) -> list[StageTable]:
-    """Return the tables of one stage: the newest first, but those of other releases last."""
+    """Split the results of one stage into tables whose attempts have the same input hashes and node setup.
+
+    The newest table is first, but tables that this release of the lab would measure differently come last.
+    """
     by_key = group_pairs((_get_table_key(standing.identity), standing) for standing in standings if standing.identity)
     return sorted((StageTable(standings=tuple(members)) for members in by_key.values()), key=_rank_table)
 
@@ -221,7 +237,7 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Return a group with the first table of every stage, followed by groups with their other tables."""
+    """Return the groups of one node type: one with the first table of each stage, one with the second, and so on."""
     groups: list[Group] = []
     for tables in zip_longest(*stages):
         by_stage = {table.stage: table for table in tables if table}

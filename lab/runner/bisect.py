@@ -1,4 +1,4 @@
-"""Binary search for the release where a verdict changes."""
+"""Binary search for the Kubernetes release in which the verdict of a claim changes, for `lab bisect`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ _ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-lin
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerdictChange:
-    """Two releases with different verdicts. Those ``between`` them could not be judged and may contain the change."""
+    """The result of a bisection: two Kubernetes releases on which a claim has different verdicts.
+
+    ``between`` lists the releases in between, whose verdict was UNKNOWN. The change may lie in any of them.
+    """
 
     before: str
     after: str
@@ -52,13 +55,16 @@ def search(releases: Sequence[str], judge: Callable[[str], Verdict]) -> VerdictC
 
 
 def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
-    """Return the index closest to the middle between two others that is not ``unknown``, if there is one."""
+    """Return the index nearest to the midpoint of ``low`` and ``high``, skipping the indices in ``unknown``.
+
+    Return None if no index is left strictly between the two.
+    """
     candidates = [index for index in range(low + 1, high) if index not in unknown]
     return min(candidates, key=lambda index: abs(2 * index - low - high), default=None)
 
 
 def count_steps(releases: int) -> int:
-    """Return how many of these releases :func:`search` judges at most, if no verdict is UNKNOWN."""
+    """Return the most releases that :func:`search` has to test in a list of this length, if none is UNKNOWN."""
     return 2 + (releases - 2).bit_length()
 
 

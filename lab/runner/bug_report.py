@@ -27,7 +27,10 @@ CREDENTIAL_PATTERN = re.compile(
     r"|eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+|K10[0-9a-f]{64}::[\w.:-]+|do[opr]_v1_[0-9a-f]{64}",
     re.DOTALL,
 )
-"""Credentials that a node creates, so that the lab does not know their values."""
+"""Matches the private keys and tokens to mask in a bug report, such as service account tokens.
+
+They are found by their form, because a node creates credentials whose values the lab does not know.
+"""
 
 
 def locate_folder(plan: Plan, lab: Lab) -> Path:
@@ -36,7 +39,7 @@ def locate_folder(plan: Plan, lab: Lab) -> Path:
 
 
 def describe_folder(folder: Path) -> str:
-    """Return the last line of a run that had a failure."""
+    """Return the message that ends a failed run, which asks the user to attach ``folder`` to a bug report."""
     return f"For a bug report, attach this folder of logs (tokens and keys are masked): {folder}"
 
 
@@ -60,7 +63,10 @@ class BugReport:
         return len(self.errors) > self._saved_errors
 
     def save(self, node: Node, cluster: Cluster | None) -> None:
-        """Write the errors first, because collecting the logs of a broken node can take long and be interrupted."""
+        """Write the report's folder: ``error.txt``, the raw output of the failed stages, and the node's logs.
+
+        The logs come last, because collecting them from a broken node can take long and be interrupted.
+        """
         description = f"node {node.id} ({node.provider}): {dict(node.facts)}"
         self._write("error.txt", "\n".join([*self.errors, "", *self._header, description, ""]))
         for stage, folder in self.raw_folders.items():

@@ -1,4 +1,4 @@
-"""Look for other work on this machine outside the stages: before a run, and after a timeout."""
+"""Detect other processes that take CPU time from local nodes: before a run starts, and after a wait has timed out."""
 
 from __future__ import annotations
 
@@ -21,7 +21,11 @@ AFTER_TIMEOUT_S = 5.0
 
 
 def warn(plan: Plan, lab: Lab) -> None:
-    """Look at this machine for a second if a stage needs it to be quiet."""
+    """Log a warning if other processes use more CPU on this machine than a planned stage tolerates.
+
+    CPU use is sampled for one second, and only if the nodes are local and a stage, such as ``cpu``, needs an idle
+    machine.
+    """
     stages = [stage for stage in plan.stages if stage.quiet]
     if not stages or not lab.provider.is_local:
         return
@@ -43,7 +47,10 @@ def warn(plan: Plan, lab: Lab) -> None:
 
 
 def find_starvation(node: Node) -> Starvation | None:
-    """Watch a local node that is still booting or installing, and return the evidence that it is starved."""
+    """Sample a local node for five seconds, and return the evidence that it is short of CPU time, or None.
+
+    This explains a timeout outside the stages, for example while the node boots or Kubernetes is installed.
+    """
     if node.read_scheduler_times() is None:
         return None
     log = LoadLog(node)

@@ -1,4 +1,4 @@
-"""The state of one cell while it is measured."""
+"""The state of one cell (a Kubernetes version with its feature gates) while its stages run on a node."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ from lab.stages.common.contract import Stage
 
 
 class CellRun:
-    """The cluster, failures, applied objects and phase durations of a cell."""
+    """The state of measuring one cell (a Kubernetes version with its feature gates) on one node.
+
+    It holds the cluster, the errors so far, the objects that were applied, and the duration of each phase.
+    """
 
     def __init__(self, cell: Cell, stages: Sequence[Stage], plan: Plan, lab: Lab) -> None:
         self.cell = cell
@@ -28,7 +31,7 @@ class CellRun:
         self.expected_s = estimate_phases(cell, plan, lab)
         self.bug_report = BugReport(cell, [stage.name for stage in stages], plan, lab)
         self.cluster: Cluster | None = None
-        """None until Kubernetes is installed."""
+        """The cluster on the node, or None until Kubernetes is installed."""
         self.confinement = Confinement(lab.provider.engine(), lab.experiment.node.cpus)
         self.phase = "install"
         """The name of the current stage, or "install" before the first one."""
@@ -49,20 +52,28 @@ class CellRun:
 
     @property
     def has_timer_slack(self) -> bool:
-        """Whether the node gets the timer slack that :mod:`lab.runner.confinement` describes."""
+        """Whether containerd and the kubelet get a timer slack of 10 ms, which makes them wake up less often.
+
+        Containers inherit the slack, so it is set only on a User-Mode Linux node that runs none of the user's images,
+        is not kept, and needs only one core in every stage. See :mod:`lab.runner.confinement`.
+        """
         experiment = self.lab.experiment
         if not self.confinement.is_suitable or experiment.node.real_images or self.plan.keep != "never":
             return False
         return all(allows_confinement(stage, experiment) for stage in self.stages)
 
     def should_keep_node(self) -> bool:
-        """Return whether ``--keep`` applies. A node that was interrupted before it was ready is of no use."""
+        """Return whether the node should stay running after the run, as ``--keep`` asks.
+
+        After an error, any value except ``never`` keeps it. Otherwise only ``always`` does, and only once Kubernetes is
+        installed.
+        """
         if self.bug_report.errors:
             return self.plan.keep != "never"
         return self.plan.keep == "always" and "install" in self._durations_s
 
     def log(self, text: str) -> None:
-        """Print a line about this cell that stays on the screen."""
+        """Print a permanent log line, prefixed with the Kubernetes version and feature gates under test."""
         self.lab.log(f"{self.cell.label}: {text}")
 
     def show_status(self, phase: str, status: str, done: float = 0.0, *, is_announced: bool = False) -> None:
@@ -74,7 +85,7 @@ class CellRun:
         self.lab.display.update(self.cell.label, self._format_status(), remaining_s, is_announced=is_announced)
 
     def show_reconnecting(self, is_reconnecting: bool) -> None:
-        """Add to the current activity that the connection is lost, or remove that again. Any thread may call this."""
+        """Mark the progress line as "reconnecting" while SSH is down, or remove the mark. Any thread may call this."""
         self._is_reconnecting = is_reconnecting
         self.lab.display.update(self.cell.label, self._format_status())
 
@@ -82,13 +93,16 @@ class CellRun:
         return f"reconnecting ({self._status})" if self._is_reconnecting else self._status
 
     def end_phase(self, phase: str, lost_s: float = 0.0) -> None:
-        """Record the duration of the phase that just ended. The next run need not lose time to other work again."""
+        """Record the duration of the phase that has just ended, such as ``boot`` or a stage, for later estimates.
+
+        ``lost_s``, the time spent waiting for a busy machine to become idle, is subtracted.
+        """
         now_s = read_connected_s()
         self._durations_s[phase] = round(max(0.0, now_s - self._phase_start_s - lost_s), 1)
         self._phase_start_s = now_s
 
     def store_durations(self) -> None:
-        """Write the run record, from which later runs are estimated."""
+        """Write the duration of each phase to ``results/_runs/``, from where later runs estimate their own."""
         record = {
             "conditions": describe_conditions(self.plan, self.lab),
             "cell": self.cell.as_json(),

@@ -1,4 +1,4 @@
-"""Turn versions, feature gates and upgrade paths into the cells of a plan."""
+"""Turn the flags for versions, feature gates and upgrades into cells, the Kubernetes setups that a run measures."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ from lab.kubernetes.binaries.releases import KNOWN, Releases
 def make_cells(
     releases: Releases, distro: str, versions: str, gates: Sequence[str], legs: Sequence[str]
 ) -> tuple[Cell, ...]:
-    """Return the cells for the given flags, in order."""
+    """Return the cells (Kubernetes versions with their feature gates) that the command line asks for, in order.
+
+    ``versions`` is a list such as ``v1.36.5,v1.37.1``. Each of ``legs``, of the form ``VERSION:NAME=false``, adds a
+    cell with feature gates of its own. ``gates`` apply to all cells.
+    """
 
     def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
         common = [Gate.parse(text) for text in gates]
@@ -37,7 +41,10 @@ def make_cells(
 
 
 def require_all_items(versions: str) -> None:
-    """Raise UsageError for an empty item, as an unset variable leaves it. A gate would pass with one version less."""
+    """Raise UsageError if the value of ``--versions`` has an empty item, as in ``1.36,``.
+
+    An unset shell variable leaves such an item, and a CI check would then pass with one version untested.
+    """
     if not all(item.strip() for item in versions.split(",")):
         raise UsageError(f"--versions {versions!r} has an empty item; is a variable not set?")
 
@@ -52,7 +59,11 @@ def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gat
 def apply_path(
     releases: Releases, experiment: Experiment, path: str, versions: list[str], gates: list[str]
 ) -> tuple[Experiment, list[str], list[str]]:
-    """Return the experiment with the steps of ``--path``, and its initial versions and gates."""
+    """Apply ``--path``: return the experiment with upgrade steps, and the versions and feature gates to start with.
+
+    ``path`` lists either the versions to upgrade through, as in ``v1.36.5,v1.37.1``, or the successive values of one
+    feature gate, as in ``NAME=off,on``.
+    """
     gate, _, values = path.rpartition("=")
     if gate:
         aliases = {"on": "true", "off": "false"}

@@ -20,7 +20,7 @@ from lab.stages.common.contract import Stage
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:
-    """Yield every name in a claim that no measurement could provide."""
+    """Yield an error message for each stage, pod or value that a claim names but the experiment does not measure."""
     for claim in claims:
         if claim.stage in by_name:
             errors = find_unknown_names(claim, describe_view(claim.stage, experiment))
@@ -66,7 +66,11 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
-    """Ignore, with a warning, the claims outside ``yaml`` blocks that do not fit the experiment."""
+    """Return the claims of CLAIM.md without those that seem to be leftovers, with a warning for each.
+
+    A claim is dropped if it is outside a top-level ``yaml`` code block, and either names something that the experiment
+    does not measure or belongs to a stage without pods.
+    """
     retired = set()
     warnings = list(file.warnings)
     for claim in file.list_loose_claims():
@@ -86,7 +90,11 @@ def _explain_misfit(claim: Claim, experiment: Experiment) -> str:
 
 
 def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
-    """List the claims that read a value which a substitution of the lab, or something that it adds, decides."""
+    """Return a warning for each claim whose verdict may depend on the lab instead of on Kubernetes.
+
+    That is so if the claim reads a value which is decided by a change that the lab makes to a pod, such as replacing
+    its image, or by something that the lab adds to the cluster.
+    """
     pods = {name: pod for name in experiment.pods if (pod := experiment.substitute(name))}
     warnings = []
     for claim in claims:

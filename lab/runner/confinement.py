@@ -31,19 +31,34 @@ TIMER_SLACK_FILES = {
 }
 """The drop-ins that set the timer slack, by their path on the node."""
 RESERVATION = "\0node-lab-core-{}"
-"""An abstract socket. Runs with another cache or user see it too, and it ends with its process."""
+"""The name of the abstract Unix socket that a run binds to reserve a core; ``{}`` is the CPU number.
+
+Unlike a lock file, it is visible to runs of other users or with other caches, and disappears with its process.
+"""
 SAMPLE_S = 0.25
 MOST_OTHER_WORK = 0.4
-"""The share of a core that other work may take. Beyond that, it costs more than confinement saves."""
+"""The largest share of a core that other processes may use while a node is pinned to it.
+
+Beyond that, sharing the core costs more time than pinning saves.
+"""
 OTHER_WORK_S = 15.0
-"""The run's own control plane and kubectl take that share in shorter bursts."""
+"""The period, in seconds, over which the load of other processes on a node's core is averaged.
+
+It is long enough to ignore the short bursts of the run's own control plane and kubectl.
+"""
 FULL_SHARE = 0.95
 FULL_S = 60.0
-"""A node that fills its core for this long needs more. A wait for its pods times out much later."""
+"""The seconds for which a pinned node must saturate its core before it gets all CPUs back.
+
+This is much shorter than the timeout of a wait for its pods.
+"""
 
 
 class Confinement:
-    """The core of one node. ``cpus`` has the CPU of that core on which the node runs, and is otherwise empty."""
+    """Pins a User-Mode Linux node to one core of this machine, which makes its system calls faster.
+
+    ``cpus`` holds the number of the reserved CPU, and is empty while none is reserved.
+    """
 
     def __init__(self, engine: str | None, vcpus: int) -> None:
         self.cpus = Cpus()
@@ -53,7 +68,7 @@ class Confinement:
         self._machine_pid: int | None = None
 
     def reserve(self) -> None:
-        """Take the least busy core that no other node has, if it is free."""
+        """Reserve the least busy core that no other node has reserved. Do nothing if all cores are too busy."""
         if self._reservation or not self._is_possible:
             return
         use = measure_use(list_cores(), SAMPLE_S)
@@ -82,7 +97,7 @@ class Confinement:
         self.release()
 
     def release_if_short(self, log: LoadLog) -> None:
-        """Release a node that loses time to other work on its core, or that needs more than one core."""
+        """Unpin the node if it loses too much time to other processes on its core, or needs more than one core."""
         if not self.cpus:
             return
         lost_s = log.add_up_recent(OTHER_WORK_S).waited_s
@@ -91,7 +106,7 @@ class Confinement:
             self.release()
 
     def release(self) -> None:
-        """Give every thread of the node the CPUs and the policy of this process, and free the core."""
+        """Unpin the node: give its threads this process's CPU affinity and scheduling policy, and free the core."""
         if self._machine_pid is not None:
             processes.schedule_group(self._machine_pid, os.sched_getaffinity(0), os.sched_getscheduler(0))
             self._machine_pid = None

@@ -13,7 +13,7 @@ from lab.observe.cpu_times import subtract_cpu_times
 
 Cpus = frozenset[int]
 SPARE_FRACTION = 0.25
-"""The share of the cores that the default leaves to the user's other work."""
+"""The share of this machine's cores that local nodes leave free, unless ``--parallel`` is given."""
 
 
 def list_cores() -> list[Cpus]:
@@ -36,10 +36,10 @@ def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
-    """Return disjoint sets of one core per virtual CPU for up to ``nodes`` nodes; none unless two fit.
+    """Divide the cores between up to ``nodes`` nodes, and return the CPU set of each; nothing if fewer than two fit.
 
-    With ``keeps_spare``, SPARE_FRACTION of the cores stay free. Two nodes with two CPUs each then need six cores, and
-    otherwise four.
+    A node gets one physical core for each of its ``vcpus``. With ``keeps_spare``, SPARE_FRACTION of the cores stay
+    free: two nodes with two CPUs each then need six cores instead of four.
     """
     spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
     usable = cores[spare:]

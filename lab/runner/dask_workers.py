@@ -1,4 +1,4 @@
-"""Distribute cells to Dask workers, each of which runs `lab run` for one cell."""
+"""Distribute a run over Dask workers: each task calls `lab run` for one Kubernetes version with its feature gates."""
 
 from __future__ import annotations
 
@@ -26,11 +26,14 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
 FAILURE_FILE = "_LAB_WORKER_FAILURE_FILE"
-"""The variable in which a worker tells its `lab run` where to write why it failed. It is no setting for users."""
+"""The environment variable that names the file to which `lab run` on a Dask worker writes why it failed.
+
+The worker sets it for its child process. It is not meant for users.
+"""
 
 
 class WorkerError(NodeError):
-    """`lab run` failed on a worker. ``details`` has the fields of its CellFailure, if it could tell them."""
+    """`lab run` failed on a Dask worker. ``details`` has the fields for a CellFailure, if the run reported any."""
 
     def __init__(self, message: str, details: JSON | None = None) -> None:
         super().__init__(message)
@@ -93,9 +96,11 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
 
 
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
-    """Measure a cell under a machine-wide lock. Return the results archive and the log tail if resources leaked.
+    """Run `lab run` with ``args`` on a Dask worker, for the experiment in the given tar.gz archive.
 
-    After a failed build of the node's image, the further tasks of that run fail at once on this machine.
+    Return a tar.gz of the results, and the end of the log if the run could not delete its resources (else an empty
+    string). A lock allows one such task per machine at a time. After a failed build of the node's image, the further
+    tasks of that run fail at once on this machine.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
     # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.
@@ -125,7 +130,7 @@ def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
 
 
 def tell_worker(failures: Sequence[CellFailure]) -> None:
-    """If a Dask worker has started this `lab run`, write down for it why its cell failed."""
+    """Write the first failure to the file that FAILURE_FILE names, if a Dask worker has started this `lab run`."""
     file = os.environ.get(FAILURE_FILE)
     if not file or not failures:
         return
@@ -135,7 +140,7 @@ def tell_worker(failures: Sequence[CellFailure]) -> None:
 
 
 def _read_json(file: Path) -> JSON:
-    """Return the object in a file, which is empty if the file is missing."""
+    """Return the JSON object in a file, or an empty dict if the file is missing."""
     return dict(json.loads(file.read_text())) if file.exists() else {}
 
 

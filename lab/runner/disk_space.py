@@ -12,13 +12,16 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
 NODE_MIB = 600
-"""A node's copy of the binaries, the changes to its disk and the data of etcd."""
+"""The disk space that one local node needs: its copy of the binaries, the writes to its disk, and etcd's data."""
 SPARE_MIB = 300
-"""For logs, raw output and the binaries that are not unpacked yet."""
+"""The disk space that a run needs besides its nodes: for logs, raw output and binaries not yet unpacked."""
 
 
 def fit(plan: Plan, lab: Lab) -> Plan:
-    """Return the plan with no more nodes at a time than have room. Raise NodeError if it cannot run at all."""
+    """Return the plan with ``parallel`` reduced to the number of local nodes that fit in the free disk space.
+
+    Raise NodeError if there is no room for one node, or with ``keep="always"`` for all of them.
+    """
     if not lab.provider.is_local:
         return plan
     # The logs are in the cache, like the folders of the nodes.

@@ -15,7 +15,10 @@ from lab.runner.schedule import split_into_batches
 
 LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
 REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}
-"""The approximate seconds outside the stages. Booting includes the upload of the binaries."""
+"""The approximate seconds that a remote node spends in each phase outside the measurement stages.
+
+``boot`` includes the upload of the binaries.
+"""
 MACHINE_ID = Path("/etc/machine-id")
 
 
@@ -62,7 +65,10 @@ def estimate_duration(plan: Plan, lab: Lab) -> float:
 
 
 def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
-    """Estimate the seconds of each phase of a cell: as in the last such run on this machine, else a default."""
+    """Return the expected seconds of each phase (``boot``, ``install``, each stage) for one Kubernetes setup.
+
+    The figures are those of the last run with the same setup and options on this machine, or else defaults.
+    """
     stages = plan.select_stages(cell)
     previous: dict[str, float] = {}
     wanted = {

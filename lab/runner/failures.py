@@ -1,4 +1,4 @@
-"""The errors that ended cells, which the last lines of a run repeat."""
+"""The record of an error that ended the measurement of one Kubernetes version. A run repeats these at its end."""
 
 from __future__ import annotations
 
@@ -10,14 +10,18 @@ from lab.core.model import Cell
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CellFailure:
-    """Why a cell ended early, or why its node was left behind."""
+    """Why measuring a cell (a Kubernetes version with its feature gates) ended early, or its node was not deleted."""
 
     cell: Cell
     cause: str
     anonymous_cause: str = ""
-    """The cause with ``NODE`` and ``ADDRESS`` for the node's own. It is empty if the user needs those to act."""
+    """``cause`` with the node's name and address replaced, as in ``NODE at ADDRESS: timed out``.
+
+    Equal errors of different nodes then have the same text. It is empty if the user needs the name, for example to
+    delete the node.
+    """
     stops_run: bool = False
-    """Whether the run started no further cell because of it."""
+    """Whether this error, such as a full disk, kept the run from starting any further node."""
     is_build: bool = False
     """Whether the machine could not build the image or the kernel of its nodes."""
 
@@ -26,4 +30,4 @@ OnFailure = Callable[[CellFailure], None]
 
 
 def ignore_failure(failure: CellFailure) -> None:
-    """Stand in for the callback of a command that does not repeat errors."""
+    """Do nothing. This is the default ``on_failure`` callback, for commands that do not list errors at their end."""

@@ -92,7 +92,10 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
 
 
 def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
-    """Return the job that runs once per cell. ``argument`` names the experiment, after a space."""
+    """Return the matrix job that calls `lab run` once for each Kubernetes version with its feature gates.
+
+    ``argument`` is the experiment's folder with a leading space, or empty for the default experiment.
+    """
     cells = [shlex.join(plan.list_arguments(cell)) for cell in plan.cells]
     index = "${{ strategy.job-index }}"
     return {

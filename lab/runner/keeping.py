@@ -1,4 +1,7 @@
-"""Hand a kept node over to the user, and say how to reach it, what it lacks, what it costs and how to delete it."""
+"""Prepare a node that stays running after the run (``--keep``) for the user's own work.
+
+The messages here say how to reach it, what its cluster lacks, what it costs and how to delete it.
+"""
 
 from __future__ import annotations
 
@@ -20,16 +23,20 @@ SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
-"""The lab's kernel leaves it out. Debian's has it, but containerd needs apparmor_parser, which the image lacks."""
+"""The item about AppArmor in the message that lists what a kept cluster lacks.
+
+The lab's kernel is built without it. Debian's has it, but containerd needs apparmor_parser, which the node image lacks.
+"""
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
 NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
 NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 
 
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
-    """Prepare a kept cluster for the user, and return one line with what a stock cluster has and this one lacks.
+    """Prepare a cluster that stays running for the user, and return a sentence on what it lacks, such as DNS.
 
-    Unless it ``is_for_work``, its kubelet is not restarted. ``missing_services`` says why it cannot have Services.
+    The kubelet may be restarted only if ``is_for_work`` is true; otherwise the cluster is kept to inspect a failure.
+    ``missing_services`` is the reason why kube-proxy and CoreDNS cannot run, or empty.
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
@@ -54,7 +61,10 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
 
 @contextmanager
 def _lift_system_quotas(kubectl: Kubectl, experiment: Experiment) -> Iterator[None]:
-    """Remove the quotas of kube-system for the block. A stock cluster has its DNS Service before any quota."""
+    """Delete the ResourceQuotas of kube-system during the ``with`` block, and recreate them afterwards.
+
+    They could reject the DNS Service, which in an ordinary cluster exists before any quota.
+    """
     quotas = []
     if any(kind == "ResourceQuota" for kind, _ in experiment.index_objects()):
         quotas = kubectl.get("resourcequotas", "-n", SYSTEM_NAMESPACE)["items"]
@@ -70,7 +80,10 @@ def _lift_system_quotas(kubectl: Kubectl, experiment: Experiment) -> Iterator[No
 
 
 def check_reachable(cluster: Cluster) -> None:
-    """Raise TransportError if the node does not respond. One whose components have failed is still worth inspecting."""
+    """Raise TransportError if the node does not respond.
+
+    Failed Kubernetes components raise nothing here, because such a node is still worth inspecting.
+    """
     try:
         cluster.check_processes(force=True)
     except TransportError:
@@ -80,7 +93,10 @@ def check_reachable(cluster: Cluster) -> None:
 
 
 def describe_failed_hand_over(lab: Lab) -> str:
-    """Return the line that replaces the result of :func:`hand_over` after an error."""
+    """Return the message that a kept cluster could not be prepared for the user's work.
+
+    With real images, it also warns that new pods may not be checked for access to the node.
+    """
     if lab.experiment.node.real_images:
         return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"
     return NOT_HANDED_OVER

@@ -1,4 +1,4 @@
-"""The services that execute a plan."""
+"""The ``Lab`` object, which bundles an experiment with the node provider, the installer and the results store."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from lab.stages.common.other_work.quiet import WaitBudget
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lab:
-    """The experiment and the services needed to measure it."""
+    """An experiment and all that is needed to measure it: node provider, Kubernetes installer, results store, log."""
 
     provider: Provider
     kubernetes: Kubernetes
@@ -42,9 +42,9 @@ class Lab:
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
     announces_results: bool = False
-    """Whether the result of each stage is logged. Commands that word their own answer leave this off."""
+    """Whether a line with the result is logged after each stage. Off for commands that print their own report."""
     spare_cpus: Cpus = frozenset()
-    """The CPUs that are left if every node has some of its own."""
+    """The CPUs of this machine that no node is pinned to. Empty unless each node has been given its own CPUs."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
 
     def read(self, attempt: Attempt) -> Reading:
@@ -54,33 +54,39 @@ class Lab:
         return read(attempt, self.claims)
 
     def announce_result(self, reading: Reading) -> None:
-        """Log a line for an attempt that this run has just stored, wherever it was measured."""
+        """Log the result of a newly stored attempt in one line, if ``announces_results`` is set."""
         if self.announces_results:
             line = describe_result(reading, self.claims.claims, self.experiment.labels)
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
-        """Return the grid of the stored attempts, or of those of some stages."""
+        """Return the stored attempts, arranged by node type, Kubernetes version and stage; only ``stages`` if given."""
         if stages is None:
             return build_grid(self.store.attempts(), self.experiment, self.claims.stages, self.read)
         attempts = [attempt for stage in stages for attempt in self.store.attempts(stage=stage.name)]
         return build_grid(attempts, self.experiment, self.claims.stages, self.read)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
-        """Return the stamp of a stage in a cell."""
+        """Return the stamp (the input hashes) of running a stage now: manifests, node scripts, options and images."""
         stamp = stage.stamp(self.experiment, self.scripts, options, cell.distro)
         images = self.preparation.fetch_images(self.experiment, {})
         digests = {f"image/{reference}": digest for reference, digest in images.digests.items()}
         return Stamp(inputs={**stamp.inputs, **digests})
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
-        """Return the identity of the attempt that a stage would store."""
+        """Describe what running a stage now would measure: its input hashes, the node's type and its setup.
+
+        Comparing this with the identity of a stored attempt tells whether that attempt is still up to date.
+        """
         stamp = self.compute_stamp(stage, cell, options)
         identity = identify_plan(stamp, self.provider.describe_node(), self.experiment.edited_scripts)
         return replace(identity, setup=self._describe_setup())
 
     def _describe_setup(self) -> dict[str, str]:
-        """Return what the next node gets, provided that kube-proxy and CoreDNS can be obtained."""
+        """Return the kernel build that a new node would have, and whether Services would run on it.
+
+        This assumes that the binaries of kube-proxy and CoreDNS can be obtained.
+        """
         missing = self.provider.list_missing_features()
         return node_setup.describe(
             kernel_release=self.provider.describe_own_kernel(),
@@ -89,7 +95,7 @@ class Lab:
         )
 
     def fetch_images(self, plan: Plan) -> Images:
-        """Return the images that a node gets: those of the experiment, and those for the user's own work."""
+        """Return the container images to load on a node: the experiment's, and any extra ones for a kept cluster."""
         return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:
@@ -98,7 +104,7 @@ class Lab:
         return is_upstream and (plan.keep == "always" or self.experiment.uses_services)
 
     def should_fetch_addons(self, plan: Plan) -> bool:
-        """Return whether the nodes need them and can run them. A build for an outdated kernel would be wasted."""
+        """Return whether to fetch kube-proxy and CoreDNS: the plan needs them, and the node's kernel supports them."""
         return self.needs_addons(plan) and kernel.KUBE_PROXY_MODULES not in self.provider.list_missing_features()
 
     def mask(self, text: str) -> str:

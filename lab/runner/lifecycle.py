@@ -1,4 +1,4 @@
-"""The life of a cell's node: boot, installation, node check, stages, hand-over and deletion."""
+"""The life of one node: boot, installation of Kubernetes, health check, stages, and then deletion or ``--keep``."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ HAND_OVER_S = 15.0
 
 
 def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> None:
-    """Measure a cell on a temporary node. If the node is kept, ``on_kept`` receives the instructions for it.
+    """Boot a node, install the Kubernetes version of ``cell``, run the planned stages, and delete the node.
 
-    A failed stage becomes an attempt with UNKNOWN verdicts, and the next stage runs. A faulty node ends its cell.
+    If the node is kept instead, ``on_kept`` receives the instructions for reaching it. A failed stage is stored with
+    UNKNOWN verdicts, and the next stage runs. A fault of the node ends the remaining stages.
     """
     stages = plan.select_stages(cell)
     run = CellRun(cell, stages, plan, lab)
@@ -62,7 +63,7 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
 
 @contextmanager
 def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
-    """Provide a node for the block. The provider deletes it afterwards, unless :func:`_keep_node` has announced it."""
+    """Create a node for the ``with`` block, and delete it afterwards unless ``run.is_kept`` has been set."""
     # The local provider announces the boot itself, with the size and the engine.
     run.show_status("install", "starting the node", is_announced=run.lab.provider.is_local)
     files = _gather_files(run)
@@ -139,7 +140,10 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
 
 
 def _save_bug_report(node: Node, run: CellRun) -> None:
-    """A failure to write the report must not replace the error that it is about."""
+    """Save the bug report if there are new errors.
+
+    If it cannot be written, only log a warning, so that the original error is not hidden.
+    """
     if not run.bug_report.has_unsaved_errors:
         return
     try:
@@ -162,7 +166,10 @@ def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
 
 @contextmanager
 def _confine(node: Node, run: CellRun) -> Iterator[None]:
-    """Start the node on its own core. The search for the cause of a timeout and a kept cluster need all CPUs."""
+    """Pin the node to its reserved core, if it has one, and unpin it when the ``with`` block ends.
+
+    What follows the block needs all CPUs: diagnosing a timeout, or the user's work in a kept cluster.
+    """
     try:
         run.confinement.confine(node.machine_pid)
         yield
@@ -188,7 +195,7 @@ def _install_kubernetes(node: Node, run: CellRun) -> None:
 
 
 def _start_services(node: Node, run: CellRun) -> None:
-    """Start Services and DNS if the pods of the experiment use them. Without them, the results say so for every pod."""
+    """Start kube-proxy and CoreDNS if the experiment's pods use Services. If they cannot run, log a warning."""
     if not run.lab.experiment.uses_services:
         return
     cluster = run.get_cluster()
@@ -231,7 +238,10 @@ def _check_node(node: Node, run: CellRun) -> None:
 
 
 def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:
-    """Hand the cluster over and announce the node, unless its machine has exited. Only an announced node is kept."""
+    """Prepare the cluster for the user, mark the node as kept, and pass the instructions to ``on_kept``.
+
+    A node whose virtual machine has exited, or that a full disk may have damaged, is not kept.
+    """
     lab = run.lab
     if cause := node.explain_full_disk():
         run.log("the node is not kept, because a full disk may have damaged it")
@@ -268,7 +278,10 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise an error of the hand-over, unless it would replace the one that ended the cell."""
+    """Raise an error that occurred while preparing a kept node, or only print it if an earlier error is pending.
+
+    Raising it then would hide the error that ended the measurement.
+    """
     if not run.has_aborted:
         raise error
     if str(error) not in run.bug_report.errors:

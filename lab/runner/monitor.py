@@ -1,4 +1,4 @@
-"""Watch the conditions of an attempt in one thread: the load, pauses, and programs that the engine makes hang."""
+"""Monitor a running stage from a background thread, for CPU load, pauses of the lab or node, and hung programs."""
 
 from __future__ import annotations
 
@@ -25,13 +25,17 @@ logger = logging.getLogger(__name__)
 
 TICK_S = 0.25
 TICKS_PER_SAMPLE = 4
-"""Only the clocks are read at every tick."""
+"""The number of monitor ticks between two checks of CPU load and hangs. Pauses are checked at every tick."""
 NODE_SAMPLER = ("python3", "-S", f"{PROJECT_FOLDER}/node-scripts/cpu_waits.py")
 Check = Callable[[], None]
 
 
 def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether pods are meant to wait for a CPU: the experiment says so, or runs a busy neighbour or load."""
+    """Return whether the pods of a stage are meant to compete for CPU, so that waiting for one is no fault.
+
+    That is so if the stage needs an idle machine (``stage.quiet``), the experiment sets ``contention``, or a container
+    runs a busy loop.
+    """
     if stage.quiet or experiment.node.contention:
         return True
     for name in stage.pods(experiment):
@@ -47,7 +51,10 @@ def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
 
 @contextmanager
 def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[None]:
-    """Monitor the block, and save what was seen. Raise NodeFault after it if a program hung."""
+    """Monitor CPU load, pauses and hangs during the ``with`` block, and save the records with the stage's output.
+
+    Raise NodeFault after the block if a program on the node hung.
+    """
     every_tick: list[Check] = []
     every_sample: list[Check] = []
     with ExitStack() as stack:
@@ -63,7 +70,11 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 
 @contextmanager
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
-    """The first error of a check becomes a problem of the attempt. The thread goes on, or it would look paused."""
+    """Call the checks periodically in a background thread during the ``with`` block.
+
+    The first exception of a check is added to ``context.problems`` at the end. The thread carries on after it, because
+    a gap between two calls would be mistaken for a pause.
+    """
     ticks = itertools.count(1)
     errors: list[Exception] = []
 
@@ -93,7 +104,11 @@ def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context:
 
 @contextmanager
 def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
-    """A stage that needs a quiet machine measures the CPU of its pods, so nothing is added to its node."""
+    """Yield a function that samples the CPU load, and save the samples as ``load.jsonl`` after the block.
+
+    A node reached over SSH also runs a sampler script, except in a stage that measures the CPU time of its pods, which
+    the script would disturb.
+    """
     log = context.load
     with ExitStack() as stack:
         if isinstance(context.host, SshHost):
@@ -111,7 +126,10 @@ def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
 
 @contextmanager
 def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
-    """Make a pause during the block the attempt's first problem, because it may have caused the other failures."""
+    """Yield a function that checks whether the lab or the node was paused, and save any pauses after the block.
+
+    A pause is put first in ``context.problems``, because it may have caused the other failures.
+    """
     host = context.host
     outages_s = host.outages_s if stage.needs_connection and isinstance(host, RemoteHost) else []
     detector = PauseDetector(context.cluster, outages_s)
@@ -130,7 +148,11 @@ def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
 
 
 def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
-    """The lab's own loads touch their memory in order, so only the user's programs are watched."""
+    """Return the node's function that detects a hung program, or None if no check is needed.
+
+    Only the user's programs (real images and ``exec`` steps) are checked. The lab's own workloads touch their memory in
+    order, which does not trigger the hang.
+    """
     experiment = context.experiment
     runs_own_programs = experiment.node.real_images or any(step.exec for step in experiment.steps)
     return context.cluster.node.explain_hang if runs_own_programs else None
@@ -138,7 +160,11 @@ def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
 
 @contextmanager
 def _detect_hangs(explain_hang: Callable[[], str]) -> Iterator[Check]:
-    """A pod that hangs looks ready, with constant memory. A probe or a step may have ended it since."""
+    """Yield a function that checks for a hung program, and raise NodeFault after the block if one was ever seen.
+
+    A pod that hangs looks Ready, with constant memory. One check at the end would not be enough, because a probe or a
+    step may have ended the container by then.
+    """
     causes: list[str] = []
 
     def check() -> None:

@@ -12,15 +12,18 @@ from lab.kubernetes.contract import Cluster
 from lab.nodes.local import processes
 
 THRESHOLD_S = 5.0
-"""The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
-a machine that swaps, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
+"""The shortest delay, in seconds, that counts as a pause of the lab or its node.
+
+At a load average of 11 on two cores, a sample was at most 0.03 s late. The margin is for a machine that swaps, and
+durations that the lab measures by polling are uncertain by a few seconds anyway.
+"""
 MOST_DRIFT = 0.1
-"""How much of its time a fast monotonic clock can have gained. Under WSL 2, it runs up to 7 % fast."""
+"""The largest fraction by which the monotonic clock is assumed to run fast. Under WSL 2, it gains up to 7 %."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pause:
-    """A time in which something stood still. ``noticed`` is in ISO 8601, UTC."""
+    """A period in which the lab, the node or the connection stood still. ``noticed`` is a time in ISO 8601, UTC."""
 
     cause: str
     seconds: float
@@ -46,14 +49,17 @@ class PauseDetector:
         self._earlier_outages = len(outages_s)
 
     def finish(self) -> None:
-        """Take the last sample. After a pause, the stage can end before the monitor wakes up."""
+        """Take a last sample, and add the pauses from stopped node processes and SSH outages to ``pauses``.
+
+        The sample is needed because, after a pause, the stage can end before the monitor thread wakes up.
+        """
         self.sample()
         self._add("a process of the node was stopped", self._stopped_s)
         for outage_s in self._outages_s[self._earlier_outages :]:
             self._add("the connection to the node was lost", outage_s)
 
     def sample(self) -> None:
-        """Account for the time since the previous sample."""
+        """Check whether the lab, this machine or a process of the node has stood still since the previous call."""
         monotonic_s = time.monotonic()
         wall_s = time.time()
         elapsed_s = monotonic_s - self._monotonic_s
@@ -74,7 +80,11 @@ class PauseDetector:
             self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
 
     def _measure_elapsed_s(self) -> float:
-        """The wall clock corrects a fast monotonic one, unless it was set back by more than any drift explains."""
+        """Return the seconds since the detector was created, as the lower of the monotonic and the wall clock.
+
+        This corrects a monotonic clock that runs fast. The wall clock is ignored if it lags by more than MOST_DRIFT,
+        because it must then have been set back.
+        """
         monotonic_s = time.monotonic() - self._start_s
         wall_s = time.time() - self._start_wall_s
         if wall_s < (1 - MOST_DRIFT) * monotonic_s:
@@ -88,7 +98,7 @@ class PauseDetector:
 
 
 def format_pauses(pauses: Sequence[Pause]) -> str:
-    """Return the raw output that records the pauses."""
+    """Return the pauses as JSON, the content of an attempt's ``pauses.json``."""
     return json.dumps([asdict(pause) for pause in pauses], indent=1) + "\n"
 
 

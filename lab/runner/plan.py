@@ -1,4 +1,4 @@
-"""What a run measures, and how."""
+"""The plan of a run: which Kubernetes versions and stages to measure, and with which options."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from lab.stages.common.contract import Options, Stage
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """The cells and stages to measure, and how to run them. With ``cpu_sets``, each node is confined to one."""
+    """The cells (Kubernetes versions with their feature gates) and stages that a run measures, and its options.
+
+    If ``cpu_sets`` is not empty, each running local node is pinned to one of these sets of CPUs.
+    """
 
     run_id: str
     cells: tuple[Cell, ...]
@@ -24,11 +27,14 @@ class Plan:
     seed: int
     keep: str = "never"
     reused: frozenset[tuple[Cell, str]] = frozenset()
-    """The stages that a cell skips, because a stored attempt stands for them."""
+    """The pairs of cell and stage name that the run skips, because a stored result is reused for them."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
     kept_images: Mapping[str, Path] = field(default_factory=dict)
-    """Archives to load for the user's work in a kept cluster. No stamp covers them."""
+    """Image archives, by image name, to load for the user's own work in a cluster that is kept after the run.
+
+    They are not hashed with the inputs of the measurement.
+    """
 
     def select_stages(self, cell: Cell) -> tuple[Stage, ...]:
         """Return the stages to measure in a cell."""

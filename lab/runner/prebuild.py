@@ -28,9 +28,10 @@ def build_missing(
     *,
     with_addons: bool = False,
 ) -> None:
-    """Build everything that the cells need and that is neither cached nor downloadable.
+    """Build the Kubernetes binaries, node image and kernel that a run needs, unless cached or downloadable.
 
-    The node's image and kernel get two tries. Then NodeBuildError ends the run, or else every cell would try again.
+    The image and the kernel get two tries. Then NodeBuildError ends the run, because otherwise the build would be
+    repeated for every Kubernetes version.
     """
     needed = dict(provider.builds())
     for cell in cells:
@@ -56,7 +57,10 @@ def build_missing(
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:
-    """Return the progress row of some builds. They share the CPUs with the other process."""
+    """Return a context manager that shows a progress line while the ``builds`` (name, CPU seconds) run.
+
+    The time estimate assumes half of the CPUs, because Kubernetes and the node image are built at the same time.
+    """
     if not builds:
         return nullcontext()
     cpus = max(1, (os.cpu_count() or 1) // 2)
@@ -64,7 +68,7 @@ def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]
 
 
 def _try_to_prepare(provider: Provider, display: Display) -> None:
-    """The second try reports the error."""
+    """Build the node image and kernel, ignoring a failure: :func:`build_missing` then retries and reports it."""
     with suppress(LabError, OSError):
         _prepare(provider, display)
 

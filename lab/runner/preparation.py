@@ -1,4 +1,7 @@
-"""The one hook through which the harness prepares a user's pods. The article's pods need nothing of it."""
+"""The interface through which the runner prepares a user's own pods: their images, isolation and Secrets.
+
+:mod:`lab.preparation` implements it. The pods of the bundled ``resources: {}`` experiment need none of this.
+"""
 
 from __future__ import annotations
 
@@ -22,35 +25,45 @@ class Images(Protocol):
 
     @property
     def files(self) -> Mapping[str, Path]:
-        """The files that a node needs for them, by their path there."""
+        """The local files to copy to a node so that it can import the images, by their path on the node."""
 
     def measure_bytes(self) -> int:
-        """Return the size of their layers."""
+        """Return the total size of the images' layers, in bytes."""
 
     def import_on(self, host: Host) -> None:
-        """Unpack them on a node that has their files."""
+        """Import the images into the container runtime of a node to which ``files`` have been copied."""
 
 
 class Preparation(Protocol):
-    """Real images and their isolation, masked Secrets, and the admission of pods as they were written."""
+    """The extra work that a user's own pods need, beyond creating them.
+
+    An implementation fetches their container images, isolates them from the node, masks Secret values in output, and
+    submits the unmodified pods to the API server's admission.
+    """
 
     def validate(self, experiment: Experiment) -> None:
-        """Raise UsageError if the pods cannot be isolated."""
+        """Raise UsageError if the experiment uses real images, and a pod or object is unsuitable for that.
+
+        An example is a pod that cannot be isolated from the node.
+        """
 
     def needs_registry(self, experiment: Experiment) -> bool:
-        """Return whether an image has no archive."""
+        """Return whether an image of the experiment must come from a registry, because no local archive is given."""
 
     def fetch_images(self, experiment: Experiment, further: Mapping[str, Path]) -> Images:
         """Return the experiment's own images, and ``further`` ones. Only the first call reads their sources."""
 
     def open_gate(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> PodGate:
-        """Return the gate for the pods of one attempt. The attempts on one node share ``records``."""
+        """Return the PodGate, the admission check that each pod of a stage passes before it is created.
+
+        ``records`` holds the admission results so far, and is shared by all stages that run on one node.
+        """
 
     def isolate(self, kubectl: Kubectl) -> None:
-        """Make a kept cluster refuse the objects that would undo the isolation."""
+        """Make a cluster that is kept after the run reject objects that would give pods access to the node."""
 
     def mask(self, experiment: Experiment, text: str) -> str:
         """Mask the experiment's Secrets in a message."""
 
     def mask_file(self, experiment: Experiment, name: str, text: str) -> str:
-        """Mask them in a file of a bug report, whose lines may have been cut."""
+        """Return the text of a bug report's file with the experiment's Secret values masked, even truncated ones."""

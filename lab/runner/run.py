@@ -28,7 +28,7 @@ def run_plan(
     dask: str | None = None,
     on_failure: OnFailure = ignore_failure,
 ) -> int:
-    """Run a plan; the exit code covers the nodes, not the verdicts.
+    """Run a plan, and return an exit code that reflects failures of the nodes but not the verdicts of the claims.
 
     ``on_kept`` receives the instructions for each node that is kept, and ``on_failure`` the error of each cell that
     has one, even if the run ends with an exception.

@@ -25,7 +25,10 @@ LOWEST_LIMIT = 3
 
 
 def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[Standing]:
-    """Say where each stage of each cell of a plan stands."""
+    """Return the state, such as current, changed or missing, of each planned stage on each Kubernetes version.
+
+    With ``with_reference``, the results that ship with the lab count as well as the user's own.
+    """
     grid = lab.build_grid(plan.stages)
     standings = []
     for cell, stage in product(plan.cells, plan.stages):
@@ -40,21 +43,22 @@ def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
 
 
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:
-    """Return the attempts that a comparison of versions can reuse, which may be those of the reference.
+    """Return the up-to-date stored attempts that a comparison of Kubernetes versions can reuse.
 
-    Those of another release do not count, because a change in the lab would pass for a change in Kubernetes.
+    They include the results that ship with the lab. Attempts that this release of the lab would measure differently are
+    left out, because a change in the lab would look like a change in Kubernetes.
     """
     standings = assess_plan(plan, lab, with_reference=True)
     return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
 
 
 def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
-    """Return the plan without the stages for which these attempts stand."""
+    """Return the plan without the work that the ``reused`` attempts cover: each one's stage on its version."""
     return _drop_idle(replace(plan, reused=frozenset((attempt.cell, attempt.stage) for attempt in reused)))
 
 
 def _drop_idle(plan: Plan) -> Plan:
-    """Remove the cells that need no node, and the stages that no cell needs."""
+    """Return the plan without the Kubernetes versions that have no stage left to run, and the stages left unused."""
     cells = tuple(cell for cell in plan.cells if plan.select_stages(cell))
     needed = {stage.name for cell in cells for stage in plan.select_stages(cell)}
     return replace(plan, cells=cells, stages=tuple(stage for stage in plan.stages if stage.name in needed))
@@ -97,7 +101,11 @@ def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
 
 
 def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
-    """Split a plan unless every node has cores of its own: first the stages that can share cores, then the others."""
+    """Split a plan into one or two plans that run one after the other.
+
+    A stage such as ``cpu`` needs dedicated cores for each local node. If there are too few for all parallel nodes, the
+    first plan has the stages that can share cores, and the second runs the rest on fewer nodes at a time.
+    """
     parallel = min(plan.parallel, len(plan.cells))
     if parallel <= 1:
         return [replace(plan, parallel=1, cpu_sets=())]

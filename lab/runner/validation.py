@@ -60,7 +60,10 @@ def validate(plan: Plan, lab: Lab) -> None:
 
 
 def require_releases(plan: Plan, lab: Lab) -> None:
-    """Raise UsageError if the server says that a needed release does not exist. No other failure proves that."""
+    """Raise UsageError if the download server answers 404 for a Kubernetes release that the plan needs.
+
+    Other failures, such as a timeout, do not prove that the release is missing, and are ignored here.
+    """
     for cell in plan.cells:
         for version, error in _probe_unknown_releases(cell, plan, lab).items():
             if error.status == HTTPStatus.NOT_FOUND:
@@ -68,7 +71,10 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 
 
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
-    """Return the versions of a cell and its upgrades that are neither known nor available, with the reason."""
+    """Return the download error of each Kubernetes version that the lab does not know and cannot download.
+
+    The versions checked are that of ``cell`` and those to which the experiment's steps upgrade it.
+    """
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):
         targets += upgrade_path.list_targets(lab.experiment, cell)
@@ -138,7 +144,10 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
 
 
 def _check_locked_gates(cell: Cell, component: str, experiment: Experiment) -> None:
-    """Raise UsageError if a component would get a locked gate with the other value, also from ``[kubelet]``."""
+    """Raise UsageError if a component would get a locked feature gate with a value other than the locked one.
+
+    For the kubelet, this includes ``featureGates`` in the experiment's ``[kubelet]`` table.
+    """
     configured = experiment.kubelet.get("featureGates") if component == "kubelet" else None
     effective = (configured if isinstance(configured, dict) else {}) | cell.select_gates(component)
     gates = [Gate(name=name, enabled=value) for name, value in effective.items() if isinstance(value, bool)]
@@ -154,7 +163,10 @@ def _list_expressions(stage: str, lab: Lab) -> list[str]:
 
 
 def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
-    """List the pods that the planned stages need on the node. A step records a rejection as its result."""
+    """Return the names of the pods that the planned stages must be able to create.
+
+    The ``steps`` stage is left out, because there a rejected pod is a result and not an error.
+    """
     names: list[str] = []
     for stage in plan.stages:
         if stage.name == "steps":
@@ -166,7 +178,11 @@ def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
 
 
 def prepare_images(plan: Plan, lab: Lab) -> None:
-    """Check that the nodes support the settings, and fetch the images, which the cells' processes inherit."""
+    """Fetch the container images once, before the child processes for the nodes start.
+
+    Raise UsageError if the experiment asks for real images or kernel parameters on k3s, which supports neither in the
+    lab.
+    """
     if any(cell.distro != "upstream" for cell in plan.cells):
         problem = "need upstream Kubernetes on a local node: use --provider local, without k3s"
         if lab.experiment.node.real_images:
@@ -201,7 +217,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
-    """Return the planned stages, and those that another run of the experiment would have."""
+    """Return the planned stages, plus the experiment's default stages and those that its claims name."""
     claimed = lab.claims.stages
     names = [*list_default_names(lab.experiment, claimed), *claimed]
     stages = {name: by_name[name] for name in names if name in by_name}
@@ -210,7 +226,7 @@ def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
 
 
 def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if the neighbour of the cpu stage has fewer busy processes than the node has CPUs."""
+    """Return a warning if the pod that competes for CPU in the cpu stage has fewer busy processes than CPUs."""
     if not any(stage.name == "cpu" for stage in plan.stages):
         return []
     neighbour = loads.select_neighbour(lab.experiment)
@@ -221,7 +237,11 @@ def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if the summary would refuse to show the new attempts next to earlier ones."""
+    """Return a warning if this run's inputs differ from those of the stored results of other versions.
+
+    That happens after editing a manifest, for example. `lab summary` would then refuse to show the old and the new
+    results in one table.
+    """
     if not plan.cells or plan.options.quick:
         return []
     try:
@@ -256,7 +276,7 @@ def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt
 
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:
-    """Return why the claims keep the plan from starting, or an empty string."""
+    """Return the error message for a CLAIM.md that is not committed to Git; empty if it is, or with ``--quick``."""
     if plan.options.quick or lab.claims.state == "clean":
         return ""
     return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"

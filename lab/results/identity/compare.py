@@ -59,20 +59,26 @@ from lab.results.identity.revisions import RevisionChange
 
 FLAG_BY_INPUT = {"param/order": "--order", "param/pairs": "--reps", "param/repetitions": "--reps"}
 RUN_INPUTS = (*FLAG_BY_INPUT, "image/")
-"""Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
+"""Name prefixes of the inputs that come from flags such as ``--reps`` or from image digests, not from files."""
 SETTING_PREFIXES = ("stages/", "cases/")
-"""Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
+"""Name prefixes of the inputs that are settings from cases.toml, such as ``stages/class.pods``.
+
+:meth:`lab.stages.common.contract.Stage.list_settings` produces them.
+"""
 LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """What a stored or planned attempt measures. ``inputs`` are the user's, as this release would stamp them.
+    """What a stored or planned attempt measures, in the form that :func:`compare` needs.
 
-    ``settings`` are kept apart from ``inputs`` and ``stamp``, because an old attempt may not know them; see the
-    example at the top of this module. ``stamp`` includes the ``missed_changes``.
+    ``inputs`` has the hashes of what the user controls, such as manifests, as this release would compute them.
+    ``stamp`` has the recorded hashes, including those of the lab's own inputs, and an entry for each of
+    ``missed_changes``, the later changes to the lab that affect the attempt. ``settings``, such as a stage's list of
+    pods, are in neither, because an old attempt may not have recorded them.
 
-    ``is_legacy`` means that its pods were rendered for format 1 or 2; ``is_edited``, that their files changed since.
+    ``is_legacy`` means that the attempt has storage format 1 or 2, whose pods were rendered differently. ``is_edited``
+    means that the manifests have changed since it was measured.
     """
 
     inputs: Stamp
@@ -84,7 +90,10 @@ class Identity:
     is_legacy: bool = False
     is_edited: bool = False
     experiment_error: str = ""
-    """Why the experiment's files cannot be compared with the attempt. It may or may not be current."""
+    """The error that prevents comparing the attempt with the experiment's files, or an empty string.
+
+    If it is set, it is unknown whether the attempt is up to date.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +107,10 @@ class IdentityDifference:
 
 
 def compare(attempt: Identity, other: Identity) -> IdentityDifference:
-    """Compare an attempt with another one or with a plan, which may know only some facts of its environment."""
+    """Return what differs between two attempts: the user's inputs, the node type, its setup or the lab's release.
+
+    ``other`` may be a planned attempt that knows only some facts about its node. Only those are compared.
+    """
     names = attempt.stamp.difference(other.stamp)
     changed_inputs = attempt.inputs.difference(other.inputs)
     inputs = [name for name in changed_inputs if name in names]
@@ -122,7 +134,11 @@ def compare(attempt: Identity, other: Identity) -> IdentityDifference:
 def identify_plan(
     stamp: Stamp, environment: Mapping[str, str | None], edited_scripts: Collection[str] = ()
 ) -> Identity:
-    """Return the identity of an attempt that this release would measure."""
+    """Build the Identity of a new attempt from its stamp (input hashes) and the facts about its node.
+
+    The stamp is split into settings, the user's inputs and the lab's own. A node script counts as the user's if it is
+    in ``edited_scripts``.
+    """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}
     edited = {f"{node_scripts.PREFIX}{name}" for name in edited_scripts}
@@ -140,7 +156,10 @@ def _is_user_input(name: str) -> bool:
 
 
 def name_inputs(names: Iterable[str]) -> str:
-    """Name inputs of a stamp for the user: a node script by its file, and a parameter by its flag."""
+    """Return the names of inputs as the user knows them, separated by commas.
+
+    ``script/pod_cgroups.py`` becomes ``node-scripts/pod_cgroups.py``, and ``param/pairs`` becomes ``--reps``.
+    """
     texts = []
     for name in names:
         if name.startswith(node_scripts.PREFIX):

@@ -1,4 +1,4 @@
-"""What the windows of a stored attempt of the cpu stage say about the revisions that it missed."""
+"""Check whether this release would have repeated measurement periods (windows) of an old cpu attempt."""
 
 from __future__ import annotations
 
@@ -12,11 +12,14 @@ from lab.stages.cpu.observation import group_steal, is_complete
 from lab.stages.cpu.window import compute_steal_difference
 
 _UNEVEN: dict[tuple[Path, str], bool] = {}
-"""A command identifies each attempt several times, and a sealed one never changes."""
+"""The cached results of :func:`had_uneven_steal`, by the attempt's path and start time.
+
+A command asks several times for each attempt, and a stored attempt never changes.
+"""
 
 
 def ran_out_of_tries(attempt: Attempt) -> bool:
-    """Report whether a pod used its last try, and some pod has no valid window."""
+    """Return whether a cpu attempt reached the retry limit, and left a pod without a valid measurement period."""
     if not any(name.endswith(f"-{cpu.TRIES}.jsonl") for name in attempt.files):
         return False
     try:
@@ -26,7 +29,7 @@ def ran_out_of_tries(attempt: Attempt) -> bool:
 
 
 def had_uneven_steal(attempt: Attempt) -> bool:
-    """Report whether all windows are valid, but the steal time differed between the pods."""
+    """Return whether a cpu attempt is complete, but its pods were measured under different CPU steal time."""
     key = attempt.path, attempt.started
     if key not in _UNEVEN:
         _UNEVEN[key] = _find_uneven_steal(attempt)

@@ -1,4 +1,7 @@
-"""Complete the identity of an attempt that an earlier release measured: its settings, and its pods' digests."""
+"""Make attempts from earlier releases of the lab comparable with new ones.
+
+This recovers the settings that they did not record, and updates the digests of pods that are now rendered differently.
+"""
 
 from __future__ import annotations
 
@@ -24,19 +27,25 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision whose pods lacked the identity that their controllers give them."""
+"""The last revision of the lab that built a workload's pod from its template alone, without what a controller adds."""
 LAST_RETIRED_REVISION = 9
-"""The last revision that may have applied the retired substitutions."""
+"""The last revision of the lab that may have edited pods in ways that the current one does not.
+
+An example is the retired substitution "API token".
+"""
 SAME_RENDERING = 13
-"""From this revision on, a DaemonSet's pod has its tolerations, and a Namespace's Pod Security labels apply."""
+"""The first revision of the lab that gives a DaemonSet's pod its tolerations, and applies Pod Security labels."""
 COPIES = 14
-"""From this revision on, the digest of an object of ``kube-*`` covers the namespaces of its copies."""
+"""The first revision of the lab that copies objects of ``kube-*`` namespaces to where their pods run.
+
+From then on, the digest of such an object, for example a ConfigMap, also covers the namespaces of its copies.
+"""
 
 
 def update_digests(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged.
+    """Return an attempt's ``stored`` input hashes, with today's digest (from ``manifests``) for each unedited pod.
 
     A release can render the same files differently. If the digest of all sources is unchanged, the user has edited
     nothing. Otherwise each pod is rendered as the attempt's release did, for example with the retired substitution "API
@@ -66,7 +75,10 @@ def update_digests(
 
 
 def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
-    """Return the experiment as a revision rendered it. Rendering is slow, so it is the same object if possible."""
+    """Return the experiment, adjusted to render its manifests as the given older revision of the lab did.
+
+    If nothing differs, the same object is returned, because rendering again is slow.
+    """
     if revision < COPIES and any(
         case.written_namespace.startswith(SYSTEM_PREFIX) for case in experiment.cases.values()
     ):
@@ -93,7 +105,11 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return an attempt's stamp with the input of the ``current`` one that its release could not record."""
+    """Return an attempt's stamp (its input hashes), with one entry added that old cpu attempts did not record.
+
+    The entry says that the competing pod has an explicit number of busy processes. It is copied from ``current``,
+    today's inputs, if they have it.
+    """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
     return attempt.stamp
@@ -102,7 +118,11 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
 def _update_replaced_loads(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return the current digests of the unedited pods that the cpu stage rendered with its own load."""
+    """Return today's manifest digests for the unedited pods of an old cpu attempt.
+
+    Old revisions replaced each pod's workload with their own busy loops, so the stored digest can differ although the
+    user has changed nothing.
+    """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}
     as_then = experiment.with_legacy_rendering if attempt.claim_digests is None else experiment
@@ -115,9 +135,10 @@ def _update_replaced_loads(
 
 
 def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:
-    """Return the digests of the cases that templates render, which only their text can show to be unchanged.
+    """Return the ``stored`` digests of the manifests that are rendered from templates.
 
-    A template can lie outside the experiment's folder, as the shared ones do, or include a file that does.
+    An unchanged ``manifests/`` folder does not prove that these are unchanged: a template can lie outside the
+    experiment's folder, as the shared ones do, or include a file that does.
     """
     digests = {}
     for name, case in experiment.cases.items():
@@ -133,7 +154,11 @@ def has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:
 
 
 def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
-    """Return what raw output says about the settings of an attempt whose stamp has none."""
+    """Return the settings of an old attempt that did not record them, as far as its raw output shows them.
+
+    These are the pods that the cpu stage compared (``stages/cpu.compare``), or which pods of the steps stage were
+    static pods.
+    """
     if attempt.stage == "cpu":
         compare = recorded.read_json(attempt, "raw/plan.json").get("compare")
         return {"stages/cpu.compare": compare} if compare else {}

@@ -1,4 +1,4 @@
-"""Find the attempts of an eviction stage whose hog would now leave less memory available."""
+"""Find stored eviction attempts in which the memory hog (the process that fills the node) took too little memory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ HOG_OUTPUT = "hog.jsonl"
 
 
 def had_higher_target(attempt: Attempt) -> bool:
-    """Report whether a hog missed the threshold, or the node's figures now give a lower target or none."""
+    """Return whether an attempt's memory hog left more memory available than this release of the lab would.
+
+    That is so if the kubelet's ``memory.available`` stayed at or above the eviction threshold although MemAvailable was
+    below it, or if the recorded figures now give a lower target for the available memory, or none.
+    """
     for name in attempt.files:
         # The stage's parser reports output that is cut or damaged.
         with suppress(ParseError, *MALFORMED):

@@ -1,7 +1,8 @@
-"""The node setup: the build of the lab's kernel, and the Services that the experiment needs.
+"""The node setup: which build of the lab's kernel a node ran, and whether it had kube-proxy and CoreDNS.
 
-The user chose neither, and both can decide a measurement, so attempts share a table only if they agree in them. Unlike
-a provider or a node size, they are no place to return to: an attempt replaces an older one.
+The user chooses neither, and both can affect a measurement, so attempts share a table only if they agree in them.
+Results from different providers or node sizes are all kept in the reports, whereas an attempt with another setup
+replaces the older one.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ NodeSetup = Mapping[str, str]
 
 KERNEL = "kernel"
 SERVICES = "services"
-"""Also the key in an attempt's ``extra`` that says whether kube-proxy and CoreDNS ran."""
+"""The key, in a node setup and in ``Attempt.extra``, that says whether kube-proxy and CoreDNS ran."""
 SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were"}
 ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 
 
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
-    """Return the setup of a node. ``kernel_release`` is empty unless the kernel is the lab's own.
+    """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
 
-    A release names its build, as in ``7.2.12-node-lab-0a1b2c3d``. Builds from before that suffix differ only in what
-    they lack.
+    ``kernel_release`` is empty unless the kernel is the lab's own. The missing features in ``kernel_lacks`` are
+    appended to it, because older builds have no hash in their release and differ only in those.
     """
     setup = {}
     if kernel_release and kernel_lacks:
@@ -39,7 +40,7 @@ def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: 
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return the node setup of a stored attempt."""
+    """Return the build of the lab's kernel that a stored attempt ran on, and whether Services ran, as a node setup."""
     environment = attempt.environment
     is_own_kernel = environment.must_agree.get("engine") == "user-mode"
     release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""
@@ -64,17 +65,21 @@ def _had_services(attempt: Attempt) -> bool:
 
 
 def list_differing(setup: NodeSetup, other: NodeSetup) -> tuple[str, ...]:
-    """Return the parts of the setup that differ."""
+    """Return the keys in which two node setups differ: ``kernel``, ``services``, both or neither."""
     return tuple(name for name in ABSENT if setup.get(name) != other.get(name))
 
 
 def get_text(setup: NodeSetup, name: str) -> str:
-    """Return the value of a part in words, also if the node did not have it."""
+    """Return the ``kernel`` or ``services`` entry of a node setup, or a text such as "not running" if it is absent."""
     return setup.get(name, ABSENT[name])
 
 
 def explain_differences(setup: NodeSetup, main: NodeSetup) -> list[str]:
-    """Return a sentence for every part of the setup of some nodes that differs from that of the ``main`` ones."""
+    """Return a sentence for each difference between two node setups.
+
+    For example: "For these, Services were running; for the others, Services were not running." Here "these" have
+    ``setup``, and "the others" have ``main``.
+    """
     sentences = []
     for name in list_differing(setup, main):
         description = f"{SUBJECTS[name]} {get_text(setup, name)}"

@@ -1,4 +1,4 @@
-"""Read from an attempt's raw output what it was asked to measure, where its stamp does not say."""
+"""Read details of a stored attempt from its raw files, such as its steps and the kubelet's configuration."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from lab.results.store import Attempt
 
 
 def read_steps(attempt: Attempt) -> list[JSON]:
-    """Return the steps as they were written; none for another stage."""
+    """Return the steps of a ``steps`` attempt as the user wrote them; an empty list for any other stage."""
     return list(read_json(attempt, "raw/plan.json").get("steps", ()))
 
 
 def list_step_pods(attempt: Attempt) -> list[JSON]:
-    """Return the pods in the snapshots after all steps."""
+    """Return the Pod objects of all snapshots (``*-pods.json``) that an attempt took, one after each step."""
     pods: list[JSON] = []
     for name in attempt.files:
         if name.endswith("-pods.json"):
@@ -29,14 +29,17 @@ def read_kubelet_config(attempt: Attempt) -> JSON:
 
 
 def read_text(attempt: Attempt, name: str) -> str:
-    """Return an empty string for a file that is absent."""
+    """Return the text of an attempt's file, such as ``raw/problem.txt``, or an empty string if it is absent."""
     if name not in attempt.files:
         return ""
     return attempt.read_bytes(name).decode(errors="replace")
 
 
 def read_json(attempt: Attempt, name: str) -> dict[str, Any]:
-    """Return an empty object for a file that is absent or malformed. The stage's parser reports that."""
+    """Return the JSON object in an attempt's file, or an empty dict if the file is absent or malformed.
+
+    Reporting a malformed file is left to the stage's parser.
+    """
     if name not in attempt.files:
         return {}
     try:

@@ -1,8 +1,9 @@
-"""Changes in what the lab does on a node that matter only to some experiments.
+"""The list of changes in how the lab measures, and for each a test of which stored attempts it affects.
 
-An attempt records the lab's revision. It belongs to an earlier release if a later change would have affected it, and
-stays comparable otherwise. A change that affects every attempt of a stage increments the stage's version instead.
-An attempt of a revision that is newer than this release is always set apart.
+Every attempt records a revision, a number that grows with these changes. If a later change would have affected the
+attempt, it counts as from an earlier release; otherwise it stays comparable with new ones. A change that affects every
+attempt of a stage increments the stage's version instead. An attempt with a revision newer than this release always
+gets a separate table.
 """
 
 from __future__ import annotations
@@ -24,28 +25,34 @@ from lab.stages.cpu import loads
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
-"""The key in an attempt's ``extra`` of :attr:`lab.experiment.model.Experiment.source_digest`."""
+"""The key in ``Attempt.extra`` that holds the digest of the experiment's ``manifests/`` (its ``source_digest``)."""
 REVISION = "revision"
-"""The key in an attempt's ``extra`` of the revision that measured it."""
+"""The key in ``Attempt.extra`` that holds the lab's revision: the version number of how it measures."""
 WRITTEN_LOADS = 10
-"""The first revision whose cpu stage runs the loads as they are written."""
+"""The first revision of the lab whose cpu stage runs each pod's configured workload instead of its own busy loops."""
 STEADY_FILES = 10
-"""The first revision whose eviction stages wait until the working sets of pods with files are steady."""
+"""The first revision of the lab whose eviction stages wait for a steady working set in pods that write files."""
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
-"""Parts of the commands that earlier revisions gave a container with ``file_mib`` or ``write_mib``."""
+"""Command fragments that identify, in an old attempt, a container that wrote files (``file_mib`` or ``write_mib``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionChange:
-    """A change that ``revision`` introduced. ``before`` says what earlier revisions did."""
+    """A change in how the lab measures, which was introduced in ``revision``.
+
+    ``before`` describes the earlier behaviour, and ``affects`` tells whether it mattered for a stored attempt.
+    """
 
     revision: int
     name: str
     before: str
     affects: Callable[[Attempt, Experiment], bool]
     invalidates: bool = False
-    """Whether an affected attempt is not about the user's pods. Reports warn, and ``--missing`` measures it again."""
+    """Whether the earlier behaviour ran the pods differently from how the user wrote them.
+
+    Reports then warn about an affected attempt, and ``--missing`` measures it again.
+    """
 
 
 def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
@@ -72,7 +79,7 @@ def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cell, or a step that replaces the control plane, has a gate without a component."""
+    """Return whether the attempt set a feature gate for all components, at the start or in an API server upgrade."""
     if any(gate.component is None for gate in attempt.cell.gates):
         return True
     for step in recorded.read_steps(attempt):
@@ -83,7 +90,10 @@ def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment)
 
 
 def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cell or an upgrade gives the kubelet a gate, and its configuration has further ones."""
+    """Return whether the kubelet got feature gates both from the lab and from ``featureGates`` in its configuration.
+
+    The lab passes those of the command line and of upgrade steps.
+    """
     steps = recorded.read_steps(attempt)
     step_tables = [step.get("kubelet") or {} for step in steps]
     tables = [experiment.kubelet, *step_tables]
@@ -123,7 +133,7 @@ def _submits_under_admission_objects(attempt: Attempt, experiment: Experiment) -
 
 
 def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cpu stage left a pod without a valid window. Other attempts have the same windows now."""
+    """Return whether this is a cpu attempt that ran out of retries and left a pod without a valid measurement."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -132,7 +142,7 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cpu stage would now have repeated valid windows."""
+    """Return whether this is a cpu attempt that the lab would now retry, as CPU steal time differed between pods."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -146,14 +156,18 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Only the files have the namespaces of the pods, so they must be those that were measured."""
+    """Return whether an old attempt may have applied a LimitRange or ResourceQuota to pods of another namespace.
+
+    Only the manifests show the pods' original namespaces, so the answer is False if they are known to have changed
+    since.
+    """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
     return surroundings.has_foreign_policy(attempt, experiment)
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the cpu stage ran its own load for a pod that has another."""
+    """Return whether an old cpu attempt ran the lab's busy loops in a pod that is configured with another workload."""
     if attempt.stage != "cpu" or experiment.load_error:
         return False
     cpus = int(attempt.environment.must_agree.get("vcpus", 0))
@@ -168,7 +182,10 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the hog would now leave less memory, or wait longer for a soft threshold."""
+    """Return whether an eviction attempt had a threshold for which the lab now applies other memory pressure.
+
+    The memory hog would now leave less than 1000 MiB available, or wait longer for a soft threshold's grace period.
+    """
     if attempt.stage not in EVICTION_STAGES:
         return False
     threshold = select_threshold(recorded.read_kubelet_config(attempt), experiment.node.memory_mib)
@@ -180,7 +197,10 @@ def _had_higher_target(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the hog may have started before the files of a pod were in its working set."""
+    """Return whether an old eviction attempt may have filled the node's memory too early.
+
+    That is so if a pod wrote files, whose page cache may not yet have been part of its working set.
+    """
     if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= STEADY_FILES:
         return False
     for pod in list_mappings(recorded.read_json(attempt, "raw/1-pods-before.json"), "items"):
@@ -201,7 +221,10 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
+    """Return the recorded container statuses of the pods that a step waited for with ``pod NAME <state>``.
+
+    ``state`` is, for example, ``Running`` or ``restarted``. The statuses come from the snapshots of all steps.
+    """
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
         conditions.update(str(step.get(key)) for key in ("after", "wait", "until"))
@@ -219,7 +242,11 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 
 
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
-    """Without real images, a pod runs but is not ready only after one of its containers has ended."""
+    """Return whether a step that waited for ``pod NAME Running`` may have met a pod that was Running but not Ready.
+
+    Old revisions kept waiting then. Only experiments without real images are checked, in which that state requires a
+    container to have terminated.
+    """
     if experiment.node.real_images:
         return False
     return any(status.terminations for status in _list_awaited(attempt, "Running"))
@@ -233,7 +260,10 @@ def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a step failed beside a running pod with an ended container, or without ``generation``."""
+    """Return whether a step failed while a pod was in a state that old revisions waited on until the deadline.
+
+    That is a Running pod with a terminated container, or without ``metadata.generation``.
+    """
     for name in attempt.files:
         if attempt.stage == "steps" and name.endswith("-problem.txt"):
             snapshot = recorded.read_json(attempt, name.replace("-problem.txt", "-pods.json"))
@@ -409,7 +439,11 @@ CURRENT = 14
 
 
 def find_revision(attempt: Attempt) -> int:
-    """Return the revision that measured an attempt. Revision 2 did not record its number, but added the sources."""
+    """Return the lab's revision (the version number of how it measures) at the time of an attempt.
+
+    An attempt without a recorded number is of revision 2 if it has a digest of ``manifests/``, and otherwise of
+    revision 1.
+    """
     if REVISION in attempt.extra:
         return int(attempt.extra[REVISION])
     return 2 if SOURCES in attempt.extra else 1
@@ -417,7 +451,10 @@ def find_revision(attempt: Attempt) -> int:
 
 @cache
 def _describe_unknown(revision: int) -> RevisionChange:
-    """Return a change that stands for those of a newer release. This one cannot tell which attempts they affect."""
+    """Return a placeholder for the changes of a ``revision`` that is newer than this release of the lab.
+
+    What they are is unknown here, so the placeholder affects every attempt.
+    """
     return RevisionChange(
         revision=revision,
         name="unknown",
@@ -427,7 +464,7 @@ def _describe_unknown(revision: int) -> RevisionChange:
 
 
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[RevisionChange, ...]:
-    """Return the changes because of which this release would measure an attempt differently."""
+    """Return the changes in how the lab measures that came after an attempt and would have affected it."""
     revision = find_revision(attempt)
     if revision > CURRENT:
         return (_describe_unknown(revision),)
@@ -436,6 +473,9 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Revis
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
-    """Return a stamp that differs from those of the releases that have these changes."""
+    """Return the stamp (an attempt's input hashes) with an entry such as ``behaviour/delete`` for each change.
+
+    An old attempt that these changes affect then no longer has the same stamp as a new one.
+    """
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

@@ -1,4 +1,7 @@
-"""Find the attempts in which a pod met other objects than it would in a cluster."""
+"""Find old attempts in which a pod ran with other policies or objects than it would in a real cluster.
+
+Examples are a LimitRange of another namespace that applied, or a ConfigMap that was missing.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +19,24 @@ from lab.stages.common.admissions.quota_records import EXCEEDED
 from lab.stages.common.admissions.records import ADMISSION_PREFIX
 
 LIMIT_RANGER = "kubernetes.io/limit-ranger"
-"""The annotation of a pod that has got defaults from a LimitRange."""
+"""The annotation that the LimitRanger admission plugin sets on a pod to which it has applied defaults."""
 UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a policy is now left out, moved or refused."""
+    """Return whether a LimitRange or ResourceQuota needs special handling to reach only the pods of its namespace.
+
+    The lab then omits the object, applies it in another namespace, or refuses to run the stage of this attempt.
+    """
     stage = by_name[attempt.stage]
     return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
 
 
 def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a pod of ``kube-*`` ran without an object of that namespace that it refers to."""
+    """Return whether a pod from a ``kube-*`` namespace refers to an object there, such as a ConfigMap.
+
+    The lab runs such a pod in another namespace, and old revisions did not copy the object along.
+    """
     copies = policies.find_copies(by_name[attempt.stage], experiment)
     return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in copies)
 
@@ -53,7 +62,11 @@ def _list_stamped_pods(attempt: Attempt, experiment: Experiment) -> list[str]:
 
 
 def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a helper pod was rejected, or the lab's neighbour got a CPU limit."""
+    """Return whether the user's policies broke one of the lab's own pods in an attempt.
+
+    That is so if such a pod could not start, or if a LimitRange gave a CPU limit to ``neighbour``, the pod that
+    competes for CPU.
+    """
     if any(name in helper_pods.NAMES for name in recorded.read_text(attempt, UNSTARTABLE).split()):
         return True
     neighbour = _find_defaulted(attempt).get("neighbour")
@@ -61,9 +74,9 @@ def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a LimitRange changed a helper pod, or a quota ran out beside one.
+    """Return whether it mattered that the lab's own pods (``probe``, ``neighbour``) ran in the user's namespace.
 
-    In any other attempt, the namespace of the helper pods decides no value.
+    It did if a LimitRange gave one of them defaults, or if a ResourceQuota was exceeded in the same attempt.
     """
     if not _list_exposed(attempt):
         return False
@@ -71,18 +84,18 @@ def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_exposed(attempt: Attempt) -> list[str]:
-    """Return the helper pods that shared the namespace of the user's pods."""
+    """Return which of the lab's own pods, ``probe`` and ``neighbour``, an old attempt ran in the user's namespace."""
     return [name for name in ("probe", "neighbour") if f"manifest/{name}" in attempt.stamp.inputs]
 
 
 def _list_rejections(attempt: Attempt) -> list[str]:
-    """Return the texts that quote the API server about a pod that was not created."""
+    """Return the text of an attempt's problem file and admission records, which quote any rejection of a pod."""
     names = [name for name in attempt.files if name.startswith((f"raw/{PROBLEM}", f"raw/{ADMISSION_PREFIX}"))]
     return [recorded.read_text(attempt, name) for name in names]
 
 
 def _find_defaulted(attempt: Attempt) -> dict[str, JSON]:
-    """Return the helper pods that have got defaults from a LimitRange, by name."""
+    """Return the lab's own pods (``probe``, ``neighbour``) to which a LimitRange applied defaults, by name."""
     exposed = _list_exposed(attempt)
     if not exposed:
         return {}
