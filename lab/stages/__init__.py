@@ -1,4 +1,7 @@
-"""The five stages of the main job, and the registry of all stages in execution order."""
+"""The registry of all stages (kinds of measurement), in execution order.
+
+This package defines dry-run, class, kernel, quota, cpu and the eviction stages. ``lab.workloads`` has the others.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,8 @@ by_name = _Registry()
 def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequence[str] = ()) -> tuple[Stage, ...]:
     """Return the named stages in execution order; raise UsageError for an unknown name.
 
-    The default is ``[stages]``, or else the stages of the claims plus steps, watch, or class and kernel.
+    If ``names`` is None, :func:`list_default_names` chooses them. ``claimed`` are the stages that the experiment's
+    claims refer to.
     """
     if names is None:
         names = list_default_names(experiment, claimed)
@@ -72,7 +76,11 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 
 
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
-    """Return the stages of a run without ``--stages``."""
+    """Return the names of the stages that run if the command line selects none.
+
+    These are the stages under ``[stages]`` in cases.toml. Without any, they are those that the claims refer to
+    (``claimed``), plus one of: steps if the experiment has steps, watch if it uses real images, or class and kernel.
+    """
     if experiment.stages:
         return list(experiment.stages)
     if experiment.steps:

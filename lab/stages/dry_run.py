@@ -24,14 +24,17 @@ from lab.stages.common.values.declarations import NOT_COMPARED, Collection, Fiel
 from lab.stages.common.values.tables import Entry, Labels, Table
 
 FEW_PODS = 20
-"""Among more pods, the refused ones are details."""
+"""The most pods for which the table of refused pods is a main table. With more, it moves to the details."""
 FILE = "dry-runs.jsonl"
 PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
-"""A field that a version does not know is then dropped with a warning, like one whose feature gate is off."""
+"""The API path for a dry run of a pod's creation.
+
+With ``fieldValidation=Warn``, a field that the version does not know is dropped with a warning, not rejected.
+"""
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the pods as one manifest, and the objects of the stage."""
+    """Return the texts that are hashed as the stage's inputs: its other objects by name, and all pods as one JSON."""
     pods = canonical_json(list(read_pods(experiment).values()))
     objects = experiment.render_stage(STAGE_NAME)
     if secured := _select_secured(experiment):
@@ -40,7 +43,7 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 
 def _select_secured(experiment: Experiment) -> dict[str, str]:
-    """Return the pods that Pod Security judges, with their namespaces."""
+    """Return the namespace of each pod, by name, if the experiment gives that namespace Pod Security labels."""
     namespaces = {name: get_written_namespace(item.value) for name, item in read_items(experiment).items()}
     return {name: namespace for name, namespace in namespaces.items() if namespace in experiment.secured_namespaces}
 
@@ -97,7 +100,10 @@ def parse(raw: Raw) -> Mapping[str, DryRun]:
 
 
 def _read_class(record: JSON) -> str:
-    """The records of `lab try` have a ``result``, and are about objects of any kind."""
+    """Return the QoS class in the response to a dry run.
+
+    It is empty for a record of `lab try`, which has the key ``result`` and can be about an object of any kind.
+    """
     return "" if "result" in record else str(json.loads(record["stdout"])["status"]["qosClass"])
 
 
@@ -118,7 +124,7 @@ RECORD = Record[Mapping[str, DryRun]]([Collection("pods", POD, lambda dry_runs: 
 
 
 def tables(dry_runs: Mapping[str, DryRun], labels: Labels) -> list[Table]:
-    """Return the number of each answer, and the answer to every pod that some version refuses."""
+    """Return two tables: how many pods were admitted and refused, and which pods some version refuses."""
     accepted = sum(pod.is_accepted for pod in dry_runs.values())
     counts = [Entry(("admitted",), str(accepted)), Entry(("refused",), str(len(dry_runs) - accepted))]
     answers = []

@@ -32,17 +32,20 @@ from lab.stages.common.values.tables import UNKNOWN, Entry, Labels, Table, Table
 ALL_PODS = "kubepods.slice"
 
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
-"""The values of the cgroup files that the kubelet sets only with optional features."""
+"""The default contents of the cgroup files that the kubelet sets only with optional features, such as MemoryQoS."""
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
-"""With `NoSwap`, every container has a swap limit of 0."""
+"""The default contents of a container's optional cgroup files. With `NoSwap`, its swap limit is 0."""
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
-"""Adds what the containers see to a snapshot: Downward API variables, memory volumes and the outcome of writes."""
+"""The hooks that also save what containers see: Downward API variables, memory volumes and the outcome of writes."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
 
 def list_extra_files(experiment: Experiment, stage: str) -> dict[str, str]:
-    """Return the stamp input for additional cgroup files, such as ``cpuset.cpus.effective``."""
+    """Return the further cgroup files that cases.toml asks for, as in ``{"files": "cpuset.cpus.effective"}``.
+
+    The result is hashed with the stage's manifests. It is empty if there are no such files.
+    """
     files = to_tuple(experiment.get_settings(stage).files)
     return {"files": " ".join(files)} if files else {}
 
@@ -57,20 +60,23 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Render the pods and the built-in cases that the stage needs."""
+    """Return the YAML of the stage's pods, objects and namespace by name, and the names of further cgroup files."""
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 
 
 def collect(ctx: StageContext) -> None:
-    """Save the same output as the class stage, plus the Node object and additional cgroup files."""
+    """Start the pods, and save their Pod objects, cgroup files and what they see inside, and the Node object."""
     snapshot.collect(ctx, STAGE, INSIDE)
     ctx.save("node.json", ctx.get_node_json())
     save_extra_files(ctx, "kernel", "files.txt")
 
 
 def find_mismatches(node: NodeSnapshot) -> list[str] | None:
-    """Describe the values that differ from the formulas, or return None unless all values were read."""
+    """Return a line for each cgroup or OOM value that differs from what the kubelet and runtime should compute.
+
+    Return None if any of these values could not be read.
+    """
     for pod in node.pods.values():
         if any(actual is None for _, actual, _ in compare_with_expected(pod)):
             return None
@@ -87,7 +93,7 @@ RECORD = Record[NodeSnapshot](
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return the settings with a column per pod, the weights of the slices and the OOM scores."""
+    """Return three tables: each pod's cgroup settings, the ``cpu.weight`` of the QoS slices, and the OOM scores."""
     # If one pod needs the names of its containers, all get them: containers of one name then share their rows.
     names_containers = any(len(pod.containers) > 1 for pod in node.pods.values())
     settings = []
@@ -113,7 +119,10 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
 
 
 def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entry]:
-    """Yield every setting. If the pod has the wrong class, those that follow from the class are highlighted."""
+    """Yield a table entry for each cgroup and OOM setting of a pod and its containers.
+
+    If the pod is wrongly BestEffort, the settings that follow from the QoS class are highlighted.
+    """
     spec = pod.listed.spec if pod.listed else None
     has_wrong_class = qos_class.choose_tone(pod.cgroup_class, spec) == "bad"
     tone: Tone = "bad-if-changed" if has_wrong_class else ""
@@ -137,7 +146,10 @@ def _iter_files(
     tone: Tone,
     independent: Sequence[str] = (),
 ) -> Iterator[Entry]:
-    """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
+    """Yield a table entry for each file of a cgroup, highlighted with ``tone`` if it depends on the QoS class.
+
+    ``independent`` names the files that do not. ``defaults`` has the contents that a report need not show.
+    """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label
         is_default = file in defaults and cgroup.files[file] in (None, *defaults[file])
@@ -160,7 +172,7 @@ def format_with_unit(value: Scalar, unit: str) -> str:
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
-    """List the values that differ from the formulas, and what reserved memory leaves for the pods."""
+    """Return notes on the values that differ from the kubelet's and runtime's formulas, and on reserved memory."""
     unexpected = []
     for name, pod in node.pods.items():
         label = labels.get(name, name)
@@ -179,14 +191,14 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
 
 
 def remarks(node: NodeSnapshot) -> list[str]:
-    """Name the formulas."""
+    """Return a note that names the formulas by which CPU requests become ``cpu.weight`` for pods and containers."""
     return [
         f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers"
     ]
 
 
 def estimate_seconds(experiment: Experiment, options: Options) -> float:
-    """Most of the time goes into starting the pods, which the class stage has usually done."""
+    """Return the stage's expected duration: 5 s, or longer if no class stage has started the pods before it."""
     is_alone = bool(experiment.stages) and "class" not in experiment.stages
     return qos_class.STAGE.seconds(experiment, options) if is_alone else 5.0
 

@@ -22,7 +22,7 @@ pods = partial(Experiment.select_pods, stage="class")
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Render the pods and the built-in cases that the stage needs."""
+    """Return the YAML of the stage's pods and objects, the lab's critical pod and the namespace, by name."""
     return experiment.render_stage("class", *STAGE.list_used_pods(experiment), "namespace")
 
 
@@ -48,7 +48,10 @@ RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return the class of every pod, that of its cgroup if any differs, and the pod-level block if any is empty."""
+    """Return a table of each pod's ``status.qosClass``.
+
+    Reports also show the class of the cgroup if it differs for any pod, and ``spec.resources`` if any pod has ``{}``.
+    """
     entries = []
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
@@ -83,21 +86,21 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
 
 
 def _describe_block(stored: str | None) -> str:
-    """The table of the pods has the values of a block, which are too wide for this one."""
+    """Return ``spec.resources`` for a narrow table column: ``absent``, ``{}``, ``has values`` or ``unknown``."""
     if stored in (None, "absent", "{}"):
         return format_known(stored)
     return "has values"
 
 
 def choose_tone(qos: str | None, spec: Mapping[str, Any] | None) -> Tone:
-    """Highlight a pod that is BestEffort although its requests and limits ask for another class."""
+    """Return the highlight ``bad`` if a pod is BestEffort despite its requests or limits, or else an empty string."""
     if qos != cgroups.BEST_EFFORT or spec is None:
         return ""
     return "" if classify(spec, Behaviour.FIXED) == cgroups.BEST_EFFORT else "bad"
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
-    """List the pods whose class differs from the computed one."""
+    """Return a note for each pod whose ``status.qosClass`` differs from the class that the lab computes for it."""
     lines = []
     for name, pod in node.pods.items():
         if pod.expected and pod.expected.qos != pod.status_class:

@@ -38,7 +38,7 @@ POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": Fals
 DEFAULT_QUOTA = "no-besteffort"
 DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
 PLAN = "plan.json"
-"""The raw file with the order of the pods. It is absent if the stage has only its default quota."""
+"""The name of the stored file that lists the pods in order. It is absent if only the lab's default quota applies."""
 MODES = ("dry_run", "create")
 
 pods = partial(Experiment.select_pods, stage="quota")
@@ -56,7 +56,7 @@ def _select_default(experiment: Experiment) -> tuple[str, ...]:
 
 
 def collect(ctx: StageContext) -> None:
-    """Create the quotas, then submit every pod in both modes."""
+    """Create the quotas, then submit every pod as a dry run and for real, and save the responses."""
     kubectl = ctx.kubectl
     names = pods(ctx.experiment)
     kubectl.apply(ctx.experiment.render("quota-namespace"))
@@ -102,7 +102,7 @@ def _render_quota(experiment: Experiment) -> str:
 
 
 def has_only_default_quota(experiment: Experiment) -> bool:
-    """Return whether the stage applies no quota of another name."""
+    """Return whether the lab's ``no-besteffort`` is the only ResourceQuota that the stage applies."""
     return [quota["metadata"].get("name") for quota in _list_objects(experiment, "ResourceQuota")] == [DEFAULT_QUOTA]
 
 
@@ -136,7 +136,10 @@ def _wait_for_quotas(ctx: StageContext, query: Sequence[str]) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Response:
-    """A response of the API server. ``meaning`` is ``admitted``, ``refused`` (by ``quota``) or None."""
+    """The API server's response to the creation of a pod.
+
+    ``meaning`` is ``admitted``, ``refused`` if the ResourceQuota named in ``quota`` refused it, or None if neither.
+    """
 
     meaning: str | None
     message: str
@@ -147,7 +150,7 @@ class Response:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAdmission:
-    """The responses for one pod, and whether the pod was stored."""
+    """The API server's responses to the dry run and the real creation of a pod, and whether it existed afterwards."""
 
     dry_run: Response
     create: Response
@@ -156,7 +159,7 @@ class QuotaAdmission:
 
     @property
     def answer(self) -> str | None:
-        """The result, or None if the dry run, the creation and the pod list disagree."""
+        """``admitted`` or ``refused``. None if no quota answered, or the dry run, creation and pod list disagree."""
         meaning = self.create.meaning
         is_admitted = meaning == "admitted"
         if self.dry_run.meaning != meaning or self.stored != is_admitted:
@@ -231,7 +234,7 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
 
 
 def _explain_unknown(pod: QuotaAdmission) -> UnknownPart | None:
-    """Return the error that the API server gave in place of an answer of the quotas."""
+    """Return why no quota judged a pod, such as an earlier rejection, or None if the quotas answered."""
     for response in (pod.create, pod.dry_run):
         if response.is_other_rejection:
             cause = f"is unknown, because the pod was rejected before any quota judged it ({response.message})"
@@ -258,7 +261,7 @@ RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.p
 
 
 def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
-    """Return the result for every pod, and that of the dry run if any differs."""
+    """Return a table of whether each pod was admitted. It also shows the dry runs if one had another result."""
     tones: dict[str, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
@@ -282,7 +285,7 @@ def _format_response(response: Response) -> str:
 
 
 def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
-    """List why pods were not admitted. The default quota has one reason for all pods."""
+    """Return notes on which quotas applied, and the API server's reason for each pod that was not admitted."""
     lines = []
     has_default = answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
     is_default_alone = has_default and len(answers.quotas) == 1
@@ -302,7 +305,11 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Name the pods that are BestEffort on every version. The API server has to judge the others."""
+    """Return the pods that the lab's default quota will refuse, if it is applied beside quotas of the user.
+
+    `lab plan` warns about claims on them. Only pods that are BestEffort on every version are named, and none if a
+    LimitRange could change their class.
+    """
     specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
     is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1
     if not is_added or _list_objects(experiment, "LimitRange"):
@@ -313,7 +320,11 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
-    """Name the pods that the default quota refused beside those of the user, and the pods that took their places."""
+    """Return the pods whose admission the lab's default quota decided, if it was added to the user's objects.
+
+    These are the pods that it refused. If they would have used up a user's quota on the number of pods, all pods
+    submitted after the first of them are included too. Claims on these pods get a warning.
+    """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
     if not is_added or not (plan or len(answers.quotas) > 1):

@@ -1,6 +1,6 @@
-"""Account for what the user wrote: each of the five stages honours a key, names it as a substitution, or refuses it.
+"""Find the settings of cases.toml that a stage ignores, overrides or cannot work with, and tell the user.
 
-Whether a key has an effect is not listed here. The pod is rendered with and without it.
+There is no list of the keys that have an effect. Instead, a pod is rendered with and without the key.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
 
 
 def validate(stage: Stage, experiment: Experiment) -> None:
-    """Raise UsageError for a pod with which the stage could never complete."""
+    """Raise UsageError for a pod that the stage could never measure, such as one with the name of a helper pod."""
     for name in stage.use.companions(experiment):
         if name in HELPERS and name in experiment.pods:
             subject = experiment.cases[name].origin or f"cases.{name}"
@@ -45,7 +45,7 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return a line for each written key that a stage does not honour, and for each policy that reaches no pod."""
+    """Return a warning for each key of cases.toml that a stage ignores or overrides, and for each unused policy."""
     lines = policies.describe_unreached(stage, experiment)
     if not stage.use.settings:
         return lines
@@ -63,7 +63,7 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 
 
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
-    """Return a warning for the pods that the default of a planned stage omits, and for those that no stage uses."""
+    """Return warnings about pods that a ``planned`` stage leaves out by default, or that none of ``stages`` uses."""
     lines = []
     unused = list(experiment.pods)
     for stage in stages:
@@ -84,7 +84,7 @@ def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experimen
 
 
 def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return the pods that have a table in cases.toml or a template."""
+    """Return the user's pods in a stage that have settings in cases.toml or are rendered from a template."""
     if not stage.use.settings:
         return []
     names = stage.list_used_pods(experiment)

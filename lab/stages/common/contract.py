@@ -31,7 +31,7 @@ ObservationT = TypeVar("ObservationT", default=Any)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """The flags from which stages derive their sampling parameters."""
+    """The command-line flags from which stages derive their parameters, such as the number of repetitions."""
 
     quick: bool = False
     reps: int = 3
@@ -40,7 +40,11 @@ class Options:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """The input of ``Stage.validate``. ``expressions`` are from the stage's claims; ``node`` is None unless local."""
+    """The input of ``Stage.validate``: what a run is about to measure.
+
+    ``cells`` are the Kubernetes versions with their feature gates. ``expressions`` are those of the claims about this
+    stage. ``node`` has the CPUs and memory of a local node, and is None for a remote one.
+    """
 
     experiment: Experiment
     cells: Sequence[Cell]
@@ -50,18 +54,22 @@ class Setup:
 
 @dataclass(frozen=True, kw_only=True)
 class Disturbance(Generic[ObservationT]):
-    """Something outside the node that changed the values by an amount that is known only within bounds.
+    """An influence from outside the node, such as CPU steal time, that changed the measured values.
 
-    ``alternatives`` could have been observed without it. A claim is UNKNOWN if they disagree on whether it passes.
+    Its size is known only within bounds, so ``alternatives`` lists observations that could have been made without it. A
+    claim is UNKNOWN if it passes on some of them and fails on others.
     """
 
     cause: str
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """Whether the attempt is from a release without this rule. Such a claim then gets a warning instead."""
+    """Whether a claim that the disturbance could have decided gets only a warning instead of UNKNOWN.
+
+    This is true for results that were measured before the lab accounted for disturbances.
+    """
     is_severe: bool = False
-    """Whether every verdict gets the warning."""
+    """Whether the disturbance is so large that every claim gets a warning, even if its verdict is certain."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +137,10 @@ class Stage(StagePods, Generic[ObservationT]):
     quiet: bool = False
     """Whether the stage needs this machine for itself. Other local nodes then wait while it measures."""
     max_other_cores: float = MAX_OTHER_WORK
-    """How many cores other programs on this machine may use while a ``quiet`` stage measures."""
+    """How many cores other programs on this machine may use while a ``quiet`` stage measures.
+
+    They may also use half of the cores that the node does not need.
+    """
     fits_one_core: bool = False
     """Whether a local node may be pinned to one core for this stage. It is not, if the pods are meant to compete."""
     measures_time: bool = True
@@ -142,11 +153,11 @@ class Stage(StagePods, Generic[ObservationT]):
     """Returns whether measuring again would leave the same values missing, as for a pod that has no node."""
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
-        """Return the names available to claims."""
+        """Return the measured values under the names by which claims read them, such as ``{"pods": {...}}``."""
         return self.record.build_view(observation)
 
     def values(self, observation: ObservationT) -> list[Value]:
-        """Return a row for every value."""
+        """Return the measured values as a flat list, for tables, `lab export` and `lab diff`."""
         return self.record.list_values(observation)
 
     def stamp(
@@ -156,7 +167,10 @@ class Stage(StagePods, Generic[ObservationT]):
         options: Options,
         distro: str = "upstream",
     ) -> Stamp:
-        """Return the stamp of the stage's inputs."""
+        """Return the stamp of the stage: its version, parameters, settings, and hashes of scripts and manifests.
+
+        Results with different stamps are not mixed in a report.
+        """
         names = [*self.scripts, *self.extra_scripts(experiment)]
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
         inputs |= hash_scripts(names, distro, scripts, experiment.edited_scripts)
@@ -188,7 +202,11 @@ class Stage(StagePods, Generic[ObservationT]):
         return inputs
 
     def list_settings(self, experiment: Experiment) -> dict[str, Any]:
-        """Return the inputs that say how the stage uses the manifests, by their key in cases.toml."""
+        """Return the settings of cases.toml that belong in the stamp, by key, such as ``stages/class.pods``.
+
+        They say which objects and pods the stage uses, and in which order. The hashes of the manifests do not show
+        that.
+        """
         objects = {f"stages/{self.name}.objects": list(experiment.select_objects(self.name))}
         if self.settings:
             return objects | self.settings(experiment)

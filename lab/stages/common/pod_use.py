@@ -1,6 +1,6 @@
-"""What a stage declares about the user's pods, and about what it puts around them.
+"""How a stage declares which of the user's pods it runs, and what it adds, such as helper pods or a quota.
 
-The plan, the check of claims and the warning beside a verdict all derive from this declaration.
+`lab plan`, the check of pod names in claims and the warnings beside verdicts all derive from this declaration.
 """
 
 from __future__ import annotations
@@ -16,54 +16,77 @@ from lab.experiment.substitution.decisions import Decision
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Addition:
-    """Something of the lab, such as its quota, that decides values of these pods. None stands for all steps."""
+    """Something that the lab adds to an experiment and that decides measured values, such as its default quota.
+
+    A claim that reads such a value gets a warning. ``decision`` names the values, and ``pods`` and ``steps`` say where
+    they are affected. ``steps`` is None if that is in every step.
+    """
 
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
     evictions: int = 0
-    """How many evictions a hog is meant to cause. A list of so many pods states only their order."""
+    """How many pods the lab evicts on purpose, if this is its memory hog (a process that fills the node's memory).
+
+    A claim that lists at least so many pods tests only their eviction order, and gets no warning.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Absence:
-    """Why a pod took no part in a step."""
+    """The reason why a pod took no part in a step of an experiment, such as "it had been deleted"."""
 
     reason: str
     is_unstarted: bool = False
-    """Whether it was applied, has not been deleted, and has never started."""
+    """Whether the pod was applied, has not been deleted, and has never started."""
 
 
 Absences = Mapping[str, Mapping[str, Absence]]
-"""By step and pod. A step without a record has no entry."""
+"""Why pods took no part in steps, by step name and then pod name. A step that stored no output has no entry."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodUse:
-    """How a stage uses ``Stage.pods``. The functions that start with ``read`` answer for a stored attempt."""
+    """How a stage selects, changes and names the pods that it measures.
+
+    The functions that start with ``read`` take the raw output of a stored attempt, not the current experiment.
+    """
 
     settings: tuple[str, ...] = ()
-    """The keys that the stage reads from its table. Without any, the stage validates its table and cases itself."""
+    """The keys that the stage reads under ``[stages.NAME]`` in cases.toml, such as ``("pods", "objects")``.
+
+    If this is empty, the stage has to validate its settings and pods itself.
+    """
     pod_list: str = "stages.{stage}.pods"
-    """Where cases.toml lists its pods."""
+    """The key of cases.toml that lists the stage's pods, for messages. ``{stage}`` stands for the stage's name."""
     namespace: str = ""
-    """The namespace that replaces that of every case."""
+    """The namespace in which the stage creates all pods, such as ``lab-quota``. If empty, each pod keeps its own."""
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
-    """Returns the keys of a case that the stage sets."""
+    """Returns the settings that the stage imposes on the named pod, such as ``{"scheduled": False}``."""
     needs_running_pods: bool = False
+    """Whether the pods must run in the lab's namespace. One with ``scheduled = false`` is then a usage error."""
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
+    """Returns a warning for each setting of cases.toml that the stage may not honour, such as ``evictionSoft``."""
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
-    """Returns the pods that run without being measured: the lab's helper pods, and a neighbour."""
+    """Returns the pods that run without being measured, such as the busy neighbour of the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
-    """Returns what claims call the measured pods, if not as their cases."""
+    """Returns the names by which claims refer to the measured pods. If None, they are those of ``Stage.pods``."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns how a list calls the pod that a text names, if that can differ from ``name_pods``."""
+    """Returns how a claim must write a pod's name to find it in a measured list, or None to use ``name_pods``.
+
+    It gets the name as the claim wrote it, and the name of the list. A list that comes from the kubelet's log may have
+    ``namespace/name``.
+    """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
+    """Returns the names of the pods that an attempt measured, as claims write them, or None if that is unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns every entry that ``killed_containers`` could have had, such as ``web/app``."""
+    """Returns the attempt's containers as a claim names them in ``killed_containers``, such as ``web/app``."""
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
+    """Returns why pods took no part in steps of an attempt, by step name and then pod name."""
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
+    """Returns what the lab will add that decides measured values, such as its quota, for warnings in `lab plan`."""
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
+    """Returns what the lab added in an attempt that decided measured values, for warnings beside the verdicts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,7 +99,7 @@ class StagePods:
 
     @property
     def pod_list(self) -> str:
-        """Where cases.toml lists the pods of the stage."""
+        """The key of cases.toml that lists the stage's pods, such as ``stages.cpu.compare``."""
         return self.use.pod_list.format(stage=self.name)
 
     def list_used_pods(self, experiment: Experiment) -> tuple[str, ...]:

@@ -1,4 +1,7 @@
-"""The roles and loads of the pods in the cpu stage. The stage adds busy processes only to a pod that has none."""
+"""Choose the cpu stage's measured pods and busy neighbour, and how many busy processes each of them runs.
+
+The stage adds busy processes only to a pod for which the user has set none.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,18 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""The input of a stamp that tells a written number of processes from one for each CPU, which can render the same."""
+"""The key that a result's inputs have if the user has set the neighbour's number of busy processes.
+
+The manifest alone does not show this, as it can be the same with the default of one process per CPU.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand:
-    """The busy processes in a window. The defaults are what a window without this record has to show."""
+    """The busy processes that the measured pod (``target``) and its neighbour must run in a valid CPU measurement.
+
+    The defaults apply to stored measurements that do not record these numbers.
+    """
 
     target: int = 1
     neighbour: int = NEIGHBOURS
@@ -28,11 +37,11 @@ class Demand:
     fills_node: bool = True
     """Whether the neighbour alone keeps all CPUs busy. Otherwise, idle time is a result and no disturbance."""
     cgroup: str = "target-container"
-    """The cgroup whose usage is the result: that of the pod, if another container than the first is busy."""
+    """The cgroup whose CPU usage is the result: the first container's, or ``target-pod`` if another one is busy."""
 
 
 def select_neighbour(experiment: Experiment) -> str:
-    """Return the busy neighbour: by default, the built-in one."""
+    """Return the name of the pod that competes for CPU: ``stages.cpu.neighbour``, or the lab's own ``neighbour``."""
     return experiment.get_settings("cpu").neighbour or "neighbour"
 
 
@@ -43,7 +52,7 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
 
 
 def count_written(experiment: Experiment, name: str) -> int:
-    """Return the busy processes that the user has given to the containers and sidecars of a pod."""
+    """Return how many busy processes the user has set (``busy`` in cases.toml) for a pod's containers and sidecars."""
     if name in HELPERS:
         return 0
     case = experiment.cases[name]
@@ -51,12 +60,16 @@ def count_written(experiment: Experiment, name: str) -> int:
 
 
 def choose_default(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> int:
-    """Return the busy processes of a pod that has none."""
+    """Return how many busy processes a pod gets by default: one, or for the neighbour one per CPU and at least two."""
     return max(NEIGHBOURS, cpus) if name == select_neighbour(experiment) else 1
 
 
 def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> dict[str, Any]:
-    """Return the load of a pod's first container, which must outlive its windows."""
+    """Return the settings for what a pod's first container does in the cpu stage, such as ``{"busy": 1}``.
+
+    These are the user's, with busy processes added if the pod has none. ``lives_s`` is reset, so that the container
+    does not exit during a measurement.
+    """
     case = experiment.cases[name]
     load = {key: getattr(case, key) for key in Load.__struct_fields__ if getattr(case, key) != getattr(Load(), key)}
     if case.lives_s:
@@ -67,20 +80,23 @@ def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> di
 
 
 def is_default(experiment: Experiment, name: str, cpus: int) -> bool:
-    """Return whether a pod runs the stage's own load and nothing else."""
+    """Return whether a pod runs only the default number of busy processes, and has no other task from cases.toml."""
     default = choose_default(experiment, name, cpus)
     return choose_load(experiment, name, cpus) == {"busy": default} and count_written(experiment, name) <= default
 
 
 def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
-    """Return the busy processes of a pod. A template with a command of its own needs only one."""
+    """Return how many busy processes a pod should run. It is 1 if its template has a command of its own."""
     if SPIN.strip() not in str(experiment.render_spec(name, **choose_load(experiment, name, cpus))):
         return 1
     return count_written(experiment, name) or choose_default(experiment, name, cpus)
 
 
 def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
-    """Return what a window of a pod has to show. ``pods`` are the stored specs, to which a LimitRange can add."""
+    """Return the busy processes that must run while the named pod is measured, and which cgroup has the result.
+
+    ``pods`` has the specs as the API server stored them, because a LimitRange may have given the neighbour a CPU limit.
+    """
     neighbour = select_neighbour(experiment)
     processes = count_processes(experiment, neighbour, cpus)
     spec = pods.get(neighbour) or experiment.render_spec(neighbour)

@@ -1,4 +1,4 @@
-"""Parse the raw output of the cpu stage, and select the windows that count."""
+"""Parse the raw output of the cpu stage, and select one valid measurement (window) per pod and repetition."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from lab.stages.cpu.window import WindowUsage, parse_window
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
-    """One try of a pod in a pair. ``number`` is None if it never ran, and ``usage`` if its output is unreadable."""
+    """One try at measuring a pod's CPU usage in repetition number ``pair``. It is valid if it has no ``problems``.
+
+    ``number`` counts the tries, and is None if the pod was never measured. ``usage`` is None without readable output.
+    """
 
     pair: int
     pod: str
@@ -31,9 +34,10 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
-    """All windows. ``turns`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
+    """The parsed results of the cpu stage: all its measurements (``windows``), including the invalid ones.
 
-    ``specs`` has the stored spec of every pod that ran.
+    ``turns`` lists (repetition, pod) in execution order. ``compare`` names the pods, with the baseline first. ``specs``
+    has the spec of every pod that ran, as the API server stored it.
     """
 
     seed: int
@@ -47,13 +51,13 @@ class Shares:
 
     @property
     def max_steal_difference(self) -> float | None:
-        """The limit that the windows were measured with. Revisions before 7 had none."""
+        """The most by which the pods' CPU steal time was allowed to differ. None for results before revision 7."""
         limits = (window.usage.max_steal_difference for window in self.windows if window.usage)
         return next(limits, None)
 
 
 def parse(raw: Raw) -> Shares:
-    """Parse and validate every window."""
+    """Parse the raw output of the cpu stage, and check each measurement for validity."""
     plan = json.loads(raw["plan.json"])
     turns = list_turns(plan["orders"])
     windows: list[Window] = []
@@ -87,7 +91,7 @@ def parse(raw: Raw) -> Shares:
 
 
 def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
-    """Return (pair, pod) in execution order, from the order of the pods in each pair."""
+    """Return (repetition, pod) in execution order, from the order of the pods in each repetition, counted from 1."""
     turns = []
     for pair, names in enumerate(orders, start=1):
         turns += [(pair, str(name)) for name in names]
@@ -95,7 +99,10 @@ def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
 
 
 def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
-    """Return the labels of a turn's stored windows, by the number of the try."""
+    """Return the stored measurements of a pod in repetition ``pair`` by try, such as ``{2: "1-web-2"}``.
+
+    The values are the parts of the file names between ``window-`` and ``.jsonl``.
+    """
     pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
     return dict(sorted((int(match[2]), match[1]) for match in matches))
@@ -103,7 +110,7 @@ def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ValidWindow:
-    """A valid window, with the cores that the pod received and the source line of that value."""
+    """A valid CPU measurement of a pod: the cores that it received, and the ``file:line`` of that value."""
 
     pod: str
     cores: float
@@ -112,9 +119,9 @@ class ValidWindow:
 
 
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
-    """Return the valid window with the least steal time of every turn, or None.
+    """Return the measurement that counts for each repetition and pod of ``shares.turns``, or None if none is valid.
 
-    Revisions before 7 stopped at a window that was valid by their rules, so their last one counts.
+    It is the valid one with the least CPU steal time. In results before revision 7, it is the last valid one.
     """
     valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:
@@ -133,33 +140,33 @@ def _to_valid(window: Window) -> ValidWindow:
 
 
 def list_valid(shares: Shares, pod: str) -> list[ValidWindow]:
-    """Return the windows of a pod that count."""
+    """Return the CPU measurements of a pod that count: one for each repetition that has a valid one."""
     return [window for window in select_valid(shares) if window and window.pod == pod]
 
 
 def group_cores(shares: Shares) -> dict[str, list[float]]:
-    """Return the cores that every pod received in its valid windows."""
+    """Return the CPU cores that each pod received, with one value for each repetition that has a valid measurement."""
     return {name: [window.cores for window in list_valid(shares, name)] for name in shares.compare}
 
 
 def group_steal(shares: Shares) -> dict[str, list[float]]:
-    """Return the steal time in the valid windows of every pod."""
+    """Return each pod's fractions of CPU steal time, one for each repetition that has a valid measurement."""
     return {name: [window.usage.steal for window in list_valid(shares, name)] for name in shares.compare}
 
 
 def describe_pod_steal(shares: Shares) -> str:
-    """Return a clause with the steal time of every pod. All turns must have a valid window."""
+    """Return a clause such as ``CPU steal time was 1.0%-2.5% for pod a and 3.0% for pod b``."""
     parts = [f"{format_range(steal, '{:.1%}')} for pod {name}" for name, steal in group_steal(shares).items()]
     return f"CPU steal time was {' and '.join(parts)}"
 
 
 def is_complete(shares: Shares) -> bool:
-    """Return whether the pods can be compared: every turn has a valid window."""
+    """Return whether the pods can be compared, because each has a valid CPU measurement in every repetition."""
     return None not in select_valid(shares) and all(group_cores(shares).values())
 
 
 def explain_missing(shares: Shares) -> str:
-    """Say why the pods cannot be compared. For a turn without a valid window, quote its last try."""
+    """Return which pod lacks a valid CPU measurement and why its last try failed, or an empty string if none does."""
     open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
     failed = [window for window in shares.windows if (window.pair, window.pod) in open_turns]
     if not failed:
@@ -172,7 +179,7 @@ def explain_missing(shares: Shares) -> str:
 
 
 def compute_ratio(shares: Shares) -> float | None:
-    """Return the median of the last pod divided by that of the baseline."""
+    """Return the median CPU usage of the last compared pod divided by that of the first, or None if that is unknown."""
     received = group_cores(shares)
     if not is_complete(shares):
         return None

@@ -37,7 +37,10 @@ from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
-"""Versions whose shares differ by at most the larger of these two are shown as one range."""
+"""The difference in cores or in the ratio up to which reports show the results of two versions as one range.
+
+``RELATIVE_NOISE`` of the value applies instead if that is larger.
+"""
 WEIGHTS_CAPTION = (
     "The weights while each pod ran next to the neighbour. "
     "The kernel divides the CPU between the QoS slices and the Guaranteed pods first, and then within a slice"
@@ -46,7 +49,7 @@ MARKERS = "oDs^v"
 
 
 def tables(shares: Shares, labels: Labels) -> list[Table]:
-    """Return the requested and the received CPU, the weights and numbers behind them, and the conditions."""
+    """Return four tables: requested and received CPU, ``cpu.weight`` values, exact figures, and diagnostics."""
     return [
         _compare_with_requests(shares, labels),
         _list_weights(shares, labels),
@@ -173,7 +176,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
 
 
 def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
-    """Format the range of the cores that these cgroups used together."""
+    """Format the range, over all measurements, of the cores that the named cgroups used together."""
     totals = []
     for usage in usages:
         readings = [usage.cores.get(name) for name in names]
@@ -198,7 +201,7 @@ def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:
 
 
 def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
-    """Return the cores that the weights give a pod if it and its neighbour could both use every CPU."""
+    """Return the cores that a pod should get by ``cpu.weight`` alone, if it and its neighbour could use every CPU."""
     window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
@@ -209,7 +212,7 @@ def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:
-    """Mention idle CPUs, invalid windows and steal time."""
+    """Return the report's notes on idle CPUs, invalid measurements and CPU steal time, if there were any."""
     return [note for note in (_describe_idle(shares), _describe_invalid(shares), steal.write_note(shares)) if note]
 
 
@@ -221,7 +224,7 @@ def _describe_idle(shares: Shares) -> str:
 
 
 def _describe_invalid(shares: Shares) -> str:
-    """Count the invalid windows, and give the reason of the one that was tried most often."""
+    """Return a note with the number of invalid measurements and the reason for one of them, or an empty string."""
     invalid = [window for window in shares.windows if window.problems and window.number]
     if not invalid:
         return ""
@@ -233,7 +236,10 @@ def _describe_invalid(shares: Shares) -> str:
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """Draw one line per cell, with a point for every window and the ratio on the right, and mark the requests."""
+    """Draw the chart of the cpu stage: a row per Kubernetes setup, with a point for each pod and repetition.
+
+    Dashed lines mark the CPU requests. The ratio of the last pod to the first is written on the right.
+    """
     cells = [shares for _, shares in columns]
     names: list[str] = []
     for shares in cells:

@@ -1,4 +1,4 @@
-"""Give up a CPU window as soon as other work on this machine has spoiled it. Only that work's CPU time decides."""
+"""End a CPU measurement early once other programs on this machine have used so much CPU that it cannot be valid."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from lab.core.signals import defer_signals
 from lab.stages.common.other_work.contention import compute_allowance, compute_load
 
 LAUNCH_S = 1.0
-"""The time that the node needs to start the window's script."""
+"""The seconds that the node needs to start the measuring script, cpu_window.py."""
 
 
 class SpoilWatch:
-    """Calls ``stop`` once other work has used all the CPU time that the whole window allows it.
+    """Calls ``stop`` once other programs have used all the CPU time that they may use during a whole measurement.
 
-    With 0.5 cores allowed in a window of 20 s, that is after 10 s of CPU time: the window is invalid even if the work
-    ends at once. ``other_cores`` is then the load until that moment.
+    With 0.5 cores allowed for 20 s, that is after 10 s of CPU time: the measurement is invalid even if they stop at
+    once. ``other_cores`` is then their average usage until that moment.
     """
 
     def __init__(self, params: Mapping[str, Any], max_other_cores: float, stop: Callable[[], None]) -> None:
@@ -29,7 +29,7 @@ class SpoilWatch:
         self._stopper = threading.Thread(target=_call_safely, args=(stop,), daemon=True)
 
     def __call__(self, snapshots: Sequence[JSON]) -> None:
-        """Look at the snapshots since the window was started."""
+        """Check this machine's CPU counters, and stop the measurement if other programs have used too much CPU."""
         start = snapshots[0]["wall"] + LAUNCH_S + self._params["warmup_s"]
         sampled = [snapshot for snapshot in snapshots if start <= snapshot["wall"] <= start + self._params["window_s"]]
         if self.other_cores is not None or not sampled:
@@ -45,12 +45,12 @@ class SpoilWatch:
                 self._stopper.start()
 
     def join(self) -> None:
-        """Wait until the request to stop has ended, so that it cannot hit the next window."""
+        """Wait until a call of ``stop`` has returned, so that it cannot interrupt the next measurement."""
         if self.other_cores is not None:
             self._stopper.join()
 
 
 def _call_safely(stop: Callable[[], None]) -> None:
-    """If the node does not respond, the window ends by itself."""
+    """Call ``stop`` and ignore a NodeError: if the node does not respond, the measurement ends by itself."""
     with suppress(NodeError):
         stop()

@@ -1,7 +1,8 @@
-"""The cpu stage: measure the CPU time that pods receive next to a busy neighbour, one pod at a time.
+"""The cpu stage: measure the CPU time that pods receive next to a busy neighbour pod, one pod at a time.
 
-A pair is one repetition: one measurement window for every pod, in alternating or seeded random order. An invalid
-window is measured again after all others, and so is one whose steal time sets its pod apart.
+A *window* is one period in which one pod is measured. A *pair* is one repetition, with a window for every pod, in
+alternating or seeded random order. An invalid window is repeated after all others, and so is one with much more CPU
+steal time than the other pods had.
 """
 
 from __future__ import annotations
@@ -54,13 +55,16 @@ from lab.stages.cpu.window import (
 )
 
 TRIES = 3
-"""The most tries of a window that is invalid for other reasons than other work on this machine."""
+"""How often the measurement of a pod is tried. Tries that fail because this machine is busy do not count."""
 LOWEST_STEAL_LIMIT = 0.2
-"""The steal time that a window may have on any number of CPUs. On two, it may have 40 %, and on four 25 %."""
+"""The fraction of CPU steal time that a valid measurement may have on a node of any size.
+
+Small nodes are allowed more: 40 % with two CPUs, and 25 % with four.
+"""
 EVEN_STEAL = 0.05
-"""While the pods' steal time differs by more, the stage uses its remaining tries."""
+"""The most by which the pods' median fractions of CPU steal time may differ before measurements are repeated."""
 TURN_S = 31
-"""The start of a pod, the warm-up and one window."""
+"""The seconds that it takes to measure one pod once: its start, the warm-up and the measurement itself."""
 LOAD_START_S = 120.0
 LIST_RUNNABLE = """\
 cd /sys/fs/cgroup/kubepods.slice || exit
@@ -68,23 +72,23 @@ for pid in $(cat ./*-pod"$1".slice/*/cgroup.procs ./*/*-pod"$1".slice/*/cgroup.p
     cat "/proc/$pid/stat"
 done | grep ') R '
 """
-"""Print a line for each runnable process of a pod."""
+"""A shell script that prints a line for each runnable process of the pod with the given UID."""
 
 
 class Validity(enum.Enum):
-    """What became of a window. It never depends on the pod's CPU share."""
+    """Whether a window (one period of CPU measurement) counts, or why not. The pod's CPU share never decides that."""
 
     VALID = enum.auto()
     SPOILED = enum.auto()
-    """Other work on this machine disturbed it, which costs time but no try."""
+    """Other programs on this machine used too much CPU. Measuring again uses up waiting time, but not a try."""
     CROWDED = enum.auto()
-    """A local node had too much steal time, which the other work does not account for. That also costs no try."""
+    """A local node had too much CPU steal time, although other programs were within their limit. It costs no try."""
     INVALID = enum.auto()
 
 
 @dataclass(frozen=True, slots=True)
 class WindowResult:
-    """The validity of a window, the reasons against it, and the steal time of a valid one."""
+    """Whether one CPU measurement is valid, the reasons if it is not, and its fraction of steal time if it is."""
 
     validity: Validity
     reasons: tuple[str, ...] = ()
@@ -93,18 +97,22 @@ class WindowResult:
 
 @dataclass(slots=True)
 class Turn:
-    """A pod in a repetition, the windows that it has had, and how many of them have cost a try."""
+    """The task of measuring one pod in one repetition, which can take several tries.
+
+    ``pair`` is the number of the repetition. ``windows`` counts the measurements so far, and ``failures`` those that
+    count against the limit of tries.
+    """
 
     pair: int
     pod: str
     windows: int = 0
     failures: int = 0
     steal: float = math.inf
-    """The least steal time in its valid windows."""
+    """The lowest fraction of CPU steal time in the valid measurements so far, or infinity without any."""
 
     @property
     def label(self) -> str:
-        """The part of the file names that identifies its newest window."""
+        """The repetition, pod and try of the newest measurement, for its file names, such as ``1-web-2``."""
         return f"{self.pair}-{self.pod}-{self.windows}"
 
 
@@ -147,14 +155,14 @@ def _compute_request(experiment: Experiment, name: str) -> Fraction:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Render the busy neighbour, the busy pods and the built-in cases that the stage needs."""
+    """Return the YAML of the measured pods, their busy neighbour, the critical pod and the other objects, by name."""
     names = (select_neighbour(experiment), *select_pods(experiment))
     pods = {name: experiment.render(name, **loads.choose_load(experiment, name)) for name in names}
     return pods | experiment.render_stage("cpu", "critical", "namespace")
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
-    """Return the roles of the pods. The first of ``compare`` is the baseline of the ratio."""
+    """Return the settings that are stored with a result: the compared pods, baseline first, and the neighbour."""
     neighbour = select_neighbour(experiment)
     settings: dict[str, Any] = {"stages/cpu.compare": list(select_pods(experiment)), "stages/cpu.neighbour": neighbour}
     if loads.count_written(experiment, neighbour):
@@ -163,7 +171,7 @@ def list_settings(experiment: Experiment) -> dict[str, Any]:
 
 
 def collect(ctx: StageContext) -> None:
-    """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
+    """Measure each pod's CPU usage once per repetition. The busy neighbour is paused in between, so pods can start."""
     with displacement.prevent(ctx.cluster, ctx.experiment), shelter(ctx, "cpu") as sheltered:
         _run_windows(sheltered)
 
@@ -183,7 +191,10 @@ def _run_windows(ctx: StageContext) -> None:
 
 
 def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
-    """Measure until every turn has a valid window, or one cannot get any: a comparison needs them all."""
+    """Measure each pod in each repetition, and repeat invalid measurements.
+
+    Stop as soon as one runs out of tries or waiting time, because the comparison of the pods needs them all.
+    """
     pending = deque(turns)
     announced: set[Validity] = set()
     while pending:
@@ -220,7 +231,10 @@ def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) 
 
 
 def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
-    """Return the turn to measure again so that the pods' steal time becomes similar. All must have a valid window."""
+    """Return the pod and repetition to measure again because it had more CPU steal time than other pods, or None.
+
+    Every one of the ``turns`` must already have a valid measurement.
+    """
     pods = {turn.pod for turn in turns}
     medians = {pod: statistics.median(turn.steal for turn in turns if turn.pod == pod) for pod in pods}
     limit = min(medians.values()) + EVEN_STEAL
@@ -230,7 +244,10 @@ def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
 
 
 def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
-    """Report the first window of its kind. Short bursts spoil windows without ever making the stage wait."""
+    """Log that a measurement was invalid, why, and that such measurements will be repeated.
+
+    A short burst of other work can invalidate one without making the stage wait, so the user would see no other sign.
+    """
     if result.validity is not Validity.SPOILED:
         reasons = " and ".join(result.reasons)
         ctx.progress(f"repetition {turn.pair} of pod {turn.pod} is invalid, as {reasons}; repeating such windows")
@@ -241,7 +258,7 @@ def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
 
 
 def _wait_until_quiet(ctx: StageContext, done: float) -> None:
-    """Return when this machine is quiet, or the budget is used up. A remote node never waits."""
+    """Wait until other programs use little enough CPU, or the run has no waiting time left. Only local nodes wait."""
     budget = ctx.wait_budget
     is_announced = False
     while budget.remaining_s and (cores := quiet.find_excess(ctx.load.snapshots, MAX_OTHER_CORES)):
@@ -261,7 +278,7 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
 
 
 def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:
-    """Start the pod, run a window and request the pod's deletion."""
+    """Start the pod, measure its CPU usage once and request its deletion. Return whether the measurement is valid."""
     turn.windows += 1
     is_first = turn.windows == 1
     again = "" if is_first else ", again"
@@ -292,7 +309,10 @@ def _count_cpus(ctx: StageContext) -> int:
 
 
 def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
-    """A window watches the processes that exist at its start. A large load takes time to start them."""
+    """Wait until all busy processes of a pod are running, unless it has only the stage's default ones.
+
+    A measurement watches only the processes that exist at its start, and a pod that fills memory starts them late.
+    """
     cpus = _count_cpus(ctx)
     if loads.is_default(ctx.experiment, name, cpus):
         return
@@ -316,7 +336,7 @@ def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
 def _run_window(
     ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod, demand: Demand
 ) -> WindowResult:
-    """Run and save a window."""
+    """Measure the CPU usage of ``target`` next to ``neighbour`` once, save it, and return whether it is valid."""
     settings = {
         "target": target.uid,
         "container": target.container_id,
@@ -358,12 +378,15 @@ def _run_window(
 
 
 def _compute_max_steal(cpus: int) -> float:
-    """Return the limit of a window. A virtual machine sees the other work that is allowed as steal time."""
+    """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus``.
+
+    It includes the CPU that other programs may use, because a virtual machine sees that as steal time.
+    """
     return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)
 
 
 def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
-    """Return whether and how this machine explains an invalid window."""
+    """Return why a measurement on a local node was invalid: other programs, steal time, or something else."""
     snapshots = record["snapshots"]
     whole = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
     loads = [whole, usage.machine_load] if usage else [whole]
@@ -373,7 +396,7 @@ def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
 
 
 def params(options: Options) -> dict[str, Any]:
-    """Return the sampling parameters."""
+    """Return the stage's parameters for these flags, such as the number of repetitions and the seconds to measure."""
     return {
         "pairs": 1 if options.quick else options.reps,
         "order": options.order,
@@ -386,7 +409,7 @@ def params(options: Options) -> dict[str, Any]:
 
 
 def seconds(experiment: Experiment, options: Options) -> float:
-    """Estimate the duration of the windows and of starting and deleting the pods."""
+    """Estimate the duration of the stage in seconds, including the start and deletion of the pods."""
     plan = params(options)
     windows = len(select_pods(experiment)) * int(plan["pairs"])
     each_s = float(plan["warmup_s"]) + float(plan["window_s"]) + 6.0

@@ -1,8 +1,8 @@
-"""What the pods could have received without CPU steal time. The rule is the same for every kind of node.
+"""Estimate how much CPU the pods would have received without steal time, on any kind of node.
 
 A kernel either charges stolen time to the process that was running, or leaves it out. A pod that shows 0.51 cores with
-15 % steal time would therefore get 0.51 or 0.60 cores on an idle machine. `cores > 0.4` holds for both, and
-`cores > 0.55` is UNKNOWN. Steal time that is the same for two pods cancels out in their ratio.
+15 % steal time would therefore get 0.51 or 0.60 cores on an idle machine. `cores > 0.4` holds for both, and `cores >
+0.55` is UNKNOWN. Steal time that is the same for two pods cancels out in their ratio.
 """
 
 from __future__ import annotations
@@ -17,15 +17,18 @@ from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
 UNEVEN_SHARE = 0.1
-"""A pod may lose this fraction more or less than the node's average. Steal time is not recorded by CPU."""
+"""The fraction by which a pod's steal time may differ from the node's average, which is all that is recorded."""
 LEAST_MARGIN = 0.002
-"""The relative error of rounded ticks and cores."""
+"""The smallest relative margin around an estimate without steal time. It covers the rounding of the counters."""
 NOTABLE_STEAL = 0.05
-"""From this steal time on, reports mention it next to the cores."""
+"""The fraction of CPU steal time from which reports mention it next to the cores that the pods received."""
 
 
 def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
-    """Return what an idle machine could have shown, if the windows that count have any steal time."""
+    """Return the results that the cpu stage might have had without CPU steal time, so claims can be checked on each.
+
+    Return None if there was no steal time, or if a pod lacks a valid measurement.
+    """
     steal = group_steal(shares)
     if not is_complete(shares) or not any(map(any, steal.values())):
         return None
@@ -45,7 +48,10 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 
 
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
-    """Give the stolen time back to the pods, with a margin upwards or downwards for those that are named."""
+    """Return the results with each pod's cores increased by what it lost to CPU steal time.
+
+    The pods in ``raised`` also get a margin of error added, and those in ``lowered`` get it subtracted.
+    """
     directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
     windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]
     return replace(shares, windows=tuple(windows))

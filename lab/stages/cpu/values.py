@@ -1,4 +1,4 @@
-"""The values of the cpu stage."""
+"""Declare the values of the cpu stage for claims, reports and exports: the cores of each pod, and their ratio."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group
 
 
 def _select_pod_cores(shares: Shares) -> dict[str, list[float] | None]:
-    """Return the cores of every pod in its windows. All are missing if the pods cannot be compared."""
+    """Return the cores that each pod received in each repetition; None for all pods if any measurement is missing."""
     if not is_complete(shares):
         return dict.fromkeys(shares.compare)
     return dict(group_cores(shares))

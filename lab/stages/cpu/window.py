@@ -1,4 +1,7 @@
-"""Parse and validate a CPU window. The limits were fixed in advance, and none depends on the pod's CPU share."""
+"""Parse and validate a window: one period in which the cpu stage measures a pod next to a busy neighbour.
+
+The limits for a valid window were fixed in advance, and none depends on the CPU share that the pod received.
+"""
 
 from __future__ import annotations
 
@@ -17,39 +20,49 @@ from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad,
 from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6
-"""The cores that other work may use, from benchmarks/cpu_threshold.py. Each window records the limit that applied."""
+"""The cores that other programs on this machine may use during a CPU measurement, which records this limit.
+
+benchmarks/cpu_threshold.py is the source of the figure.
+"""
 MIN_BUSY = 0.95
-"""The minimum CPU utilization of a node that the neighbour can fill."""
+"""The lowest CPU utilisation of the node in a valid measurement, if the neighbour pod can keep all CPUs busy."""
 MIN_RUNNING = 0.95
 """The minimum fraction of samples in which all busy processes are runnable."""
 MAX_STEAL = 0.1
-"""The maximum steal time of a window that records no limit. KVM also counts waits for the lab's own control plane."""
+"""The largest fraction of CPU steal time in a valid measurement that has no limit of its own on record.
+
+Under KVM, steal time includes the time that the node waits for the lab's own control plane.
+"""
 MAX_STEAL_DIFFERENCE = 0.1
-"""If the pods' steal time differs by more, every verdict gets a warning. Windows record it from revision 7 on."""
+"""The most by which the pods' fractions of CPU steal time may differ before every verdict gets a warning.
+
+Results record this limit from revision 7 on.
+"""
 MAX_OUTSIDE_PODS = 0.5
-"""The maximum cores that a remote node uses outside its pods."""
+"""The most cores that a remote node may use outside its pods during a valid CPU measurement."""
 MAX_OTHER_PODS = 0.02
-"""The maximum cores used by all pods except the target and the neighbour."""
+"""The most cores that all pods except the measured one and its neighbour may use during a valid measurement."""
 MAX_GAP = 2.0
 """The maximum gap between samples, in sampling intervals."""
 
 LIMITS = ("max_outside_pods", "max_other_cores")
-"""The keys in the load of a window that replace the defaults of :func:`find_problems`."""
+"""The keys in ``controller-*.json`` that hold a measurement's limits. They are passed to :func:`find_problems`."""
 GIVEN_UP = "given_up_at_other_cores"
-"""The key in the load of a window that the lab ended early."""
+"""The key in ``controller-*.json`` for the cores that other programs used, if that ended the measurement early."""
 STEAL_DIFFERENCE = "max_steal_difference"
-"""The key in the load of a window of the limit between the pods."""
+"""The key in ``controller-*.json`` for the most by which the pods' CPU steal time may differ."""
 DEMAND = "demand"
-"""The key in the load of a window of its busy processes. Windows record it from revision 10 on."""
+"""The key in ``controller-*.json`` for the busy processes that the pods should run. It exists from revision 10 on."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WindowUsage:
-    """The measurements of a window. ``cores`` maps cgroups to their usage, or to None if a counter is missing.
+    """The CPU usage in one window, a period in which a pod is measured next to a busy neighbour.
 
-    ``line`` locates the last sample. ``busy``, ``steal`` and ``running`` are fractions.
-    ``outside_pods`` is the cores that the node used for anything but pods.
+    ``cores`` maps cgroups such as ``target-pod`` to their usage, or to None if a counter is missing. ``line`` is the
+    line number of the last sample. ``busy``, ``steal`` and ``running`` are fractions. ``outside_pods`` is the cores
+    that the node used for anything but pods.
     """
 
     cores: Mapping[str, float | None]
@@ -73,10 +86,10 @@ class WindowUsage:
 def parse_window(
     text: str, load: str | None, params: Mapping[str, Any], target: str | None = None
 ) -> tuple[WindowUsage | None, tuple[str, ...]]:
-    """Return the usage in a window and the reasons why it is invalid.
+    """Parse one CPU measurement. Return its usage, or None if there is none, and the reasons why it is invalid.
 
-    ``load`` has the load of this machine, and the limits that applied when the window was measured.
-    ``target`` is the expected pod UID, if known. Unreadable output invalidates only this window.
+    ``text`` is the output of cpu_window.py. ``load`` is the text of ``controller-*.json``, with this machine's CPU load
+    and the limits that applied. ``target`` is the expected pod UID, if known. Unreadable output raises no error.
     """
     try:
         record = json.loads(load or "{}")
@@ -142,7 +155,10 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
 
 
 def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> float:
-    """Assume the smallest clock offset between the node and this machine that the snapshots allow."""
+    """Return the seconds to add to the node's clock to get this machine's time.
+
+    Of all offsets that put the node's samples between the first and the last snapshot, it is the closest to zero.
+    """
     min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
     max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]
     return min(max(0.0, min_offset), max_offset)
@@ -173,7 +189,7 @@ def _to_cores(start: int | None, end: int | None, seconds: float) -> float | Non
 
 
 def compute_steal_difference(steal_by_pod: Mapping[str, Sequence[float]]) -> float:
-    """Return how far apart the pods' medians of steal time are."""
+    """Return the difference between the highest and the lowest of the pods' median fractions of CPU steal time."""
     medians = [statistics.median(fractions) for fractions in steal_by_pod.values()]
     return round(max(medians) - min(medians), 4)
 
@@ -184,7 +200,7 @@ def find_problems(
     max_outside_pods: float | None = None,
     max_other_cores: float = MAX_OTHER_WORK,
 ) -> tuple[str, ...]:
-    """Return the reasons why a window is invalid."""
+    """Return the reasons why a CPU measurement is invalid, if any, such as ``CPU steal time was 45.0%``."""
     cores = {name: used for name, used in usage.cores.items() if used is not None}
     unread = [name for name in USED if name not in cores]
     if unread:

@@ -1,7 +1,8 @@
-"""Choose a MemAvailable at which the kubelet sees a shortage, and recognize a hog that caused none.
+"""Choose a MemAvailable at which the kubelet sees memory pressure, and detect when it saw none.
 
-The hog steers by MemAvailable. Unlike that estimate, the kubelet's ``memory.available`` includes the kernel's own
-memory and its reserves, and excludes the active page cache. Either figure can therefore be the higher one.
+The hog, the process that fills the node's memory, steers by the kernel's MemAvailable. Unlike that estimate, the
+kubelet's ``memory.available`` includes the kernel's own memory and its reserves, and excludes the active page cache.
+Either figure can therefore be the higher one.
 """
 
 from __future__ import annotations
@@ -17,16 +18,22 @@ from lab.observe.lines import Record, filter_by_kind
 from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 
 SAFE_MIB = LEAST_MIB // 2
-"""The least MemAvailable that the hog holds. Below it, the kernel reclaims the programs' code: the kubelet's figure
-hardly falls, and at 60 MiB an emulated kubelet stopped answering."""
+"""The lowest MemAvailable to which the lab fills the node's memory.
+
+Below it, the kernel reclaims the programs' code: the kubelet's ``memory.available`` hardly falls, and at 60 MiB an
+emulated kubelet stopped answering.
+"""
 ROOMY_MIB = 200
-"""The MemAvailable that a suggested threshold leaves."""
+"""The MemAvailable that remains under pressure if the user adopts the eviction threshold that an error suggests."""
 BLOCK_MIB = 16
-"""node-scripts/hog.py holds its target to within this."""
+"""The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""Under pressure, the kubelet's excess grew by this much on Debian's kernel, which reported no active page cache."""
+"""The least by which the kubelet's ``memory.available`` is assumed to gain on MemAvailable under pressure.
+
+It gained this much on Debian's kernel, which reported no active page cache.
+"""
 LAST_SAMPLES = 30
-"""The hog takes one per second, so these cover three rounds of the eviction manager."""
+"""How many of the last memory samples are evaluated. At one per second, they cover three eviction rounds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,11 +43,11 @@ class Available:
     kubelet_mib: int
     kernel_mib: int
     active_cache_mib: int = 0
-    """Under pressure, the kernel can reclaim this, which raises only the kubelet's figure."""
+    """The active page cache. If the kernel reclaims it under pressure, only ``kubelet_mib`` rises."""
 
     @property
     def excess_mib(self) -> int:
-        """How much more the kubelet sees than the kernel."""
+        """By how many MiB the kubelet's ``memory.available`` exceeds the kernel's MemAvailable. It can be negative."""
         return self.kubelet_mib - self.kernel_mib
 
     @property
@@ -49,18 +56,21 @@ class Available:
         return self.excess_mib + growth_mib + 2 * BLOCK_MIB
 
     def choose_target_mib(self, threshold_mib: int, highest_mib: int) -> int | None:
-        """Return the MemAvailable that takes the kubelet below a threshold, or None if no safe one does."""
+        """Return a MemAvailable, at most ``highest_mib``, at which ``memory.available`` is below the threshold.
+
+        Return None if MemAvailable would have to be dangerously low for that.
+        """
         if SAFE_MIB + BLOCK_MIB + self.excess_mib > threshold_mib:
             return None
         target_mib = max(SAFE_MIB, threshold_mib - self._margin_mib)
         return min(highest_mib, target_mib)
 
     def suggest_mib(self) -> int:
-        """Return a round figure of the kubelet that the hog can safely get below."""
+        """Return an eviction threshold, in a multiple of 50 MiB, that the lab can safely cross on this node."""
         return math.ceil((ROOMY_MIB + max(0, self._margin_mib)) / 50) * 50
 
     def describe(self) -> str:
-        """Return both figures in words."""
+        """Return a clause for an error message that compares the kubelet's available memory with MemAvailable."""
         return (
             f"the kubelet counts {self.kubelet_mib} MiB as available when MemAvailable is {self.kernel_mib} MiB, "
             "because it includes the kernel's memory and reserves"
@@ -68,7 +78,11 @@ class Available:
 
 
 def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | None:
-    """Return the last figures of a hog that ran out of time with only MemAvailable below the threshold."""
+    """Return the last memory figures if the memory hog failed because the kubelet saw no pressure, or else None.
+
+    MemAvailable was then below the eviction threshold, but the kubelet's ``memory.available`` was not. ``hog`` is the
+    output of node-scripts/hog.py, and ``config`` the kubelet configuration.
+    """
     held = None if hog[-1]["ok"] else read_held(hog, config)
     if held is None:
         return None
@@ -77,7 +91,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
 
 def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return the figures that a hog held at its end and the threshold in MiB, or None if no sample has them."""
+    """Return the median available memory in the last samples of hog.py, and the eviction threshold in MiB.
+
+    Return None if none of those samples has the figures of both the kubelet and the kernel.
+    """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:
         return None

@@ -1,4 +1,4 @@
-"""Check that the pods fit above the eviction threshold, so that the hog causes the first eviction.
+"""Check that the pods fit on the node without memory pressure, so that none is evicted before the stage causes it.
 
 The kubelet's ``availableBytes`` decides. Unlike MemAvailable, it counts active page cache as used.
 """
@@ -26,7 +26,7 @@ SAMPLE_S = 45.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Headroom:
-    """The kubelet's sample of the node's memory before the pods start, and what they will need of it."""
+    """The node's available memory before the pods start, what the pods will use, and the eviction threshold."""
 
     available_mib: int
     pods_mib: int
@@ -39,7 +39,7 @@ class Headroom:
         return self.available_mib - self.pods_mib - self.threshold_mib
 
     def describe(self) -> str:
-        """Return the three figures in words."""
+        """Return a clause for an error message with the available memory, the pods' usage and the threshold."""
         return (
             f"the kubelet reported {self.available_mib} MiB available without the pods, they use {self.pods_mib} MiB, "
             f"and it evicts below {self.threshold_mib} MiB"
@@ -49,7 +49,11 @@ class Headroom:
 def wait_for_sample(
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
-    """Return the figures of a sample that is new or that ``is_enough``, and its summary. May raise WaitTimeout."""
+    """Poll the kubelet's stats summary. Return what ``read`` makes of the node's memory, and the summary's text.
+
+    The first sample can be outdated, so it is accepted only if ``is_enough`` holds for it. Otherwise this waits for the
+    next one, and may raise WaitTimeout.
+    """
     times: set[str] = set()
 
     def probe() -> tuple[tuple[T, str] | None, str]:
@@ -68,9 +72,10 @@ def wait_for_sample(
 
 
 def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
-    """Raise NodeError if the pods alone would cause evictions. Return None if the kubelet gives no current figure.
+    """Return the node's memory figures; raise NodeError if pods that use ``pods_mib`` would alone cause evictions.
 
-    The first sample can be older than the last reset of the node, so only a later one can prove a shortage.
+    Return None if the kubelet gives no current figure. Its first sample can be older than the last reset of the node,
+    so only a later one can prove a shortage.
     """
 
     def read(sample: pressure.NodeMemorySample) -> Headroom:
@@ -96,7 +101,7 @@ def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
 
 
 def check_not_evicted(pods: Mapping[str, ListedPod], node: Node, headroom: Headroom | None) -> None:
-    """Raise NodeError if the kubelet has evicted one of these pods. Call this only before the hog starts."""
+    """Raise NodeError if the kubelet has evicted one of these pods. Call this before causing memory pressure."""
     evicted = {name: pod.status for name, pod in pods.items() if pod.status.reason == "Evicted"}
     if not evicted:
         return

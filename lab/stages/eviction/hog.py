@@ -1,4 +1,4 @@
-"""Run the memory hog of one repetition, and save what the kubelet and the kernel did meanwhile."""
+"""Run the hog, a process that fills the node's memory, and save what the kubelet and the kernel did meanwhile."""
 
 from __future__ import annotations
 
@@ -20,13 +20,19 @@ from lab.stages.eviction.headroom import wait_for_sample
 from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold
 
 SPARED_HOLD_S = 30
-"""How long the pressure lasts once only critical pods are left: three rounds in which the kubelet can spare them."""
+"""The seconds of memory pressure after only critical pods are left.
+
+That gives the eviction manager three rounds in which to log that it refuses to evict them.
+"""
 
 
 def press(
     ctx: StageContext, started: Mapping[str, RunningPod], critical: set[str], threshold: Threshold, number: int
 ) -> None:
-    """Keep the node below the threshold until only critical pods are left. Raise NodeError if that is unsafe."""
+    """Keep the node under memory pressure until only critical pods are left, and save the logs and objects.
+
+    ``number`` is that of the repetition. Raise NodeError if the eviction threshold cannot be crossed safely.
+    """
     target_mib = _choose_target_mib(ctx, threshold, number)
     cursor = ctx.get_journal_cursor()
     args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
@@ -58,15 +64,15 @@ def press(
 
 
 def give_up(ctx: StageContext, reason: str) -> NoReturn:
-    """End a stage whose hog cannot run as the experiment asks. Another attempt would not change that."""
+    """Raise NodeError because the memory pressure cannot be created as asked, and record that a retry will not help."""
     ctx.unstartable.add("hog")
     raise NodeError(reason)
 
 
 def _choose_target_mib(ctx: StageContext, threshold: Threshold, number: int) -> int:
-    """Return the MemAvailable that the hog holds.
+    """Return the MemAvailable in MiB at which to hold the node, so that the kubelet sees memory pressure.
 
-    The kubelet's first sample can be older than the pods' allocations, so only a later one can lower the target.
+    The kubelet's first sample can be older than the pods' allocations, so only a later one can lower this target.
     """
     highest_mib = min(int(ctx.params["target_mib"]), threshold.target_mib)
 

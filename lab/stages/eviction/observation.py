@@ -1,4 +1,4 @@
-"""The observation of the eviction stage: all repetitions, and what holds for all of them."""
+"""Parse the results of the eviction stage, and combine the values of its repetitions."""
 
 from __future__ import annotations
 
@@ -13,25 +13,28 @@ from lab.stages.eviction.repetition import Repetition, parse_repetition, shorten
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evictions:
-    """All repetitions. ``pods`` maps pod names to the short names used in orders."""
+    """The parsed results of all repetitions of the eviction stage.
+
+    ``pods`` maps each pod's name to the name without the common prefix, which the eviction orders use.
+    """
 
     pods: Mapping[str, str]
     repetitions: tuple[Repetition, ...]
 
     @property
     def held(self) -> list[bool] | None:
-        """Whether the hog held its target in each repetition."""
+        """Whether the lab kept MemAvailable at its target, for each repetition. None if that is unknown for any."""
         return require_all([entry.held for entry in self.repetitions])
 
     @property
     def is_valid(self) -> bool:
-        """Whether the hog always held its target."""
+        """Whether the lab kept MemAvailable at its target in every repetition."""
         held = self.held
         return held is not None and all(held)
 
     @property
     def orders(self) -> list[tuple[str, ...]] | None:
-        """The order of each repetition, if all are valid."""
+        """The eviction order of the pods in each repetition. None unless all repetitions are valid and have one."""
         if not self.is_valid:
             return None
         return require_all([entry.order for entry in self.repetitions])
@@ -45,12 +48,12 @@ class Evictions:
 
     @property
     def rankings(self) -> list[tuple[str, ...]] | None:
-        """The kubelet's first ranking in each repetition."""
+        """The pods as the kubelet first ranked them for eviction, in each repetition. None if one is missing."""
         return require_all([entry.first_ranking for entry in self.repetitions])
 
     @property
     def models(self) -> list[str] | None:
-        """The ranking models that fit every repetition, if all are valid."""
+        """The names of the candidate ranking rules that fit the eviction order of every repetition, if known."""
         fitting = require_all([entry.models for entry in self.repetitions])
         if fitting is None or not self.is_valid:
             return None
@@ -59,7 +62,7 @@ class Evictions:
 
     @property
     def oom_kills(self) -> int | None:
-        """The kills by the kernel in all repetitions."""
+        """The number of the kernel's OOM kills in all repetitions, or None if it is unknown for any."""
         kills = require_all([entry.oom_kills for entry in self.repetitions])
         return None if kills is None else sum(kills)
 
@@ -81,7 +84,7 @@ def parse(raw: Raw) -> Evictions:
 
 
 def explain_missing(evictions: Evictions) -> str:
-    """Return the first problem of a repetition, or else why one could not tell the models apart."""
+    """Return why values are missing: the first problem of a repetition, or why no ranking rule can be identified."""
     for entry in evictions.repetitions:
         if entry.problems:
             return f"in repetition {entry.repetition}, {entry.problems[0]}"

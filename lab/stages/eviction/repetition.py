@@ -1,4 +1,4 @@
-"""Parse one repetition of the eviction stage, in which every pod is evicted or spared."""
+"""Parse one repetition of the eviction stage, in which the kubelet evicts every pod that is not critical."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from lab.rules.ranking import RankedPod
 from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
-"""The tolerance between the hog's target and the median MemAvailable after the first eviction."""
+"""The most by which the median MemAvailable after the first eviction may miss the level that the lab aims at."""
 LEAST_DISTANCE_MIB = 2
-"""The minimum difference between pods, in usage above requests, that distinguishes ranking models."""
+"""How much pods must differ in memory usage above their requests for their eviction order to identify a rule."""
 DRIFT_MIB = 12
-"""The change of a working set under pressure beyond which the models' predictions no longer apply."""
+"""The most that a pod's working set may change under memory pressure before the predicted orders no longer apply."""
 CRITICAL_POD = "kube-system/critical"
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
@@ -50,7 +50,11 @@ def _find_common_prefix(names: Sequence[str]) -> str:
 
 
 def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) -> list[RankedPod]:
-    """Return the inputs of the kubelet's ranking; raise Missing if a pod is not in the pod list."""
+    """Return what may decide each pod's eviction rank: its QoS class, memory request, working set and priority.
+
+    ``working_sets`` is the output of working_set.py, and ``pod_list`` the JSON of a PodList. Raise Missing if that
+    lacks one of the pods named in ``cases``.
+    """
     polls = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")
     usage_bytes = polls[-1]["summary"]["pods"]
     short_names = shorten_names(cases)
@@ -84,7 +88,11 @@ PARTS = ("working-sets.jsonl", "pods-before.json", "hog.jsonl", "kubelet.log", "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evicted:
-    """An eviction in the kubelet log, ``after_s`` after the hog started, with the last reported available memory."""
+    """One eviction in the kubelet's log.
+
+    ``after_s`` is the time since the lab began to fill the node's memory. ``available_mib`` is the last
+    ``memory.available`` that the kubelet logged before it.
+    """
 
     pod: str
     time_s: float
@@ -95,11 +103,12 @@ class Evicted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Repetition:
-    """One repetition, with pods under their short names. Unknown values are None, and ``problems`` explains them.
+    """The results of one repetition of the eviction stage. Unknown values are None, and ``problems`` explains them.
 
-    ``models`` are the ranking models that fit the order; ``undecided`` explains why the pods cannot distinguish them.
-    ``held`` is whether the hog kept MemAvailable at its target, and ``held_mib`` its median.
-    ``spared`` are the stage's pods that the kubelet refused to evict. ``order`` and ``models`` concern the others.
+    Pods are named without their common prefix. ``spared`` are those that the kubelet refused to evict, and ``order`` is
+    the eviction order of the others. ``models`` are the candidate ranking rules that fit this order; ``undecided`` says
+    why the pods cannot tell them apart. ``held`` is whether the lab kept MemAvailable at its target, and ``held_mib``
+    is the median of MemAvailable.
     """
 
     repetition: int
@@ -122,7 +131,7 @@ class Repetition:
 
     @property
     def working_sets_mib(self) -> dict[str, int]:
-        """The working set of every pod before the hog started."""
+        """The working set of every pod in MiB, before the memory pressure began."""
         return {pod.name: round(pod.usage_bytes / MIB) for pod in self.pods}
 
     @property
@@ -268,7 +277,7 @@ def _list_completed(raw: Raw, number: int, cases: Sequence[str]) -> list[str]:
 
 
 def _find_first_ranking(rankings: Sequence[Sequence[str]], names: Mapping[str, str]) -> tuple[str, ...] | None:
-    """Return the lab's pods in the order of the first ranking, or None unless it has them all."""
+    """Return the stage's pods in the order of the kubelet's first eviction ranking, or None if it lacks one."""
     pods = rankings[0] if rankings else ()
     first = tuple(names[pod] for pod in pods if pod in names)
     return first if sorted(first) == sorted(names.values()) else None
@@ -289,7 +298,10 @@ def _list_refused(events: Sequence[EvictionEvent]) -> tuple[str, ...]:
 
 
 def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
-    """Return the models that fit an order, or None and the reason if these pods cannot distinguish them."""
+    """Return the names of the candidate ranking rules that fit an eviction order, and an empty string.
+
+    If the pods cannot tell the rules apart, return None and the reason. Without an order, there is no reason either.
+    """
     if order is None:
         return None, ""
     try:
@@ -306,7 +318,10 @@ def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> t
 def _explain_drift(
     hog: Sequence[Record], events: Sequence[EvictionEvent], names: Mapping[str, str], pods: Sequence[RankedPod]
 ) -> str:
-    """Name a pod that was ranked with another usage than the models assume, as after a restart or a loss of cache."""
+    """Return a sentence about a pod whose working set changed before its eviction, or an empty string.
+
+    That can follow a restart or a loss of page cache. The predicted orders assume the earlier size, and do not apply.
+    """
     waiting = {pod.name: pod.usage_bytes for pod in pods}
     samples = filter_by_kind(hog, "sample")
     for event in events:
@@ -415,7 +430,7 @@ def _parse_oom_count(text: str | None) -> int | None:
 def _time_first_decision(
     events: Sequence[EvictionEvent], evicted: Sequence[Evicted], start: float | None, names: Mapping[str, str]
 ) -> float | None:
-    """Return the seconds until the first eviction or, without one, until the kubelet first spared a pod."""
+    """Return the seconds of memory pressure until the first eviction or, without one, the first refusal to evict."""
     if evicted:
         return evicted[0].after_s
     for event in events:
@@ -425,7 +440,7 @@ def _time_first_decision(
 
 
 def _measure_available(hog: Sequence[Record], after_s: float | None, problems: list[str]) -> float | None:
-    """Return the median MemAvailable from ``after_s`` after the hog started, in MiB."""
+    """Return the median MemAvailable in MiB, leaving out the first ``after_s`` seconds of memory pressure."""
     start = _find_start(hog)
     if start is None or after_s is None:
         return None
@@ -442,7 +457,7 @@ def _measure_available(hog: Sequence[Record], after_s: float | None, problems: l
 
 
 def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str]) -> bool | None:
-    """Return whether the hog held its target, or None if that was not measured."""
+    """Return whether the process that fills the node's memory kept MemAvailable at its target, or None if unknown."""
     target_mib = int(hog[0]["options"]["target_mib"])
     end = hog[-1]
     if not end["ok"]:
@@ -458,9 +473,10 @@ def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str
 def _judge_critical_pods(
     rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
 ) -> bool | None:
-    """Return whether critical pods are ranked last, or None if a foreign pod may be why they are not.
+    """Return whether the kubelet always ranked critical pods last for eviction, or None if that is unknown.
 
-    The experiment's critical pods do not count: their place is in ``first_ranking``.
+    It is unknown if none was ranked, or if a pod that the lab did not create may explain another order. The
+    experiment's own critical pods are ignored: ``first_ranking`` shows their position.
     """
     ignored = critical.intersection(names)
     remaining = []

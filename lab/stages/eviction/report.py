@@ -24,7 +24,7 @@ from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
 USAGE_NOISE_MIB = 6
-"""Versions whose working sets differ by at most this are shown as one range."""
+"""The difference between working sets up to which reports show the results of two versions as one range."""
 SPARED = "spared"
 TIMES_CAPTION = (
     "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
@@ -33,7 +33,7 @@ TIMES_CAPTION = (
 
 
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
-    """Return every pod's usage against its request and its position, the prediction of every rule, and the timing."""
+    """Return the tables of the eviction stage: memory usage and requests, measured and predicted order, and times."""
     pods = _compute_median_pods(evictions.repetitions)
     evictable = [pod for pod in pods if not _is_spared(evictions, pod.name)]
     return [
@@ -102,7 +102,7 @@ def _format_positions(evictions: Evictions, pod: str) -> str:
 
 
 def _compare_with_classes(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
-    """Most people expect the order of the classes, so that stands beside the measured one."""
+    """Return a table of the measured eviction order beside the order by QoS class, which most people expect."""
     titles = ["Evicted as number", "Predicted by QoS class"]
     entries = [entry for entry in _list_predictions(evictions, pods, labels).entries if entry.column in titles]
     has_rival = "class_tiers" in ranking.select_applicable_models(pods)
@@ -185,7 +185,7 @@ def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
 
 
 def notes(evictions: Evictions, labels: Labels) -> list[str]:
-    """List the spared pods, and the problems of every repetition."""
+    """Return a note for each critical pod that the kubelet refused to evict, and for each problem of a repetition."""
     lines = []
     for name, short in evictions.pods.items():
         if _is_spared(evictions, short):
@@ -198,7 +198,7 @@ def notes(evictions: Evictions, labels: Labels) -> list[str]:
 
 
 def remarks(evictions: Evictions) -> list[str]:
-    """Say why the pods of a repetition cannot tell the ranking models apart."""
+    """Return a note for each repetition whose eviction order cannot identify a ranking rule, with the reason."""
     undecided = [entry for entry in evictions.repetitions if entry.undecided]
     return [
         f"repetition {entry.repetition}: the ranking model cannot be determined: {entry.undecided}"

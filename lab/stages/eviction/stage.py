@@ -1,6 +1,8 @@
-"""The eviction stage: measure the eviction order under memory pressure and find the ranking models that it fits.
+"""The eviction stage: record the order in which the kubelet evicts pods under memory pressure.
 
-A memory hog outside all pods keeps MemAvailable below the threshold. The order and times come from the kubelet log.
+The *hog*, a process outside all pods, allocates memory until the node is below the eviction threshold. The order and
+the times come from the kubelet's log. They are compared with *ranking models*: candidate rules for the order, such as
+by QoS class.
 """
 
 from __future__ import annotations
@@ -41,21 +43,29 @@ from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mi
 from lab.stages.eviction.values import RECORD
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
-"""The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
+"""The kubelet flags that make cAdvisor sample the pods' working sets more often than every 10 to 20 seconds.
 
-The eviction manager keeps its own interval, and reads the node's memory on demand."""
+The stage waits for two samples of each pod. The eviction manager keeps its own interval, and reads the node's memory on
+demand.
+"""
 OVERHEAD_MIB = 1
 """The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
 SYSTEM_USAGE_MIB = 300
 """The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
 LARGEST_NODE_MIB = 1 << 20
-"""Stands for the size of a remote node in the plan, so that a percentage is refused only if it suits no node."""
+"""The memory that is assumed for a remote node before it exists.
+
+It is so large that an eviction threshold in percent is refused only if it would be too low on every node.
+"""
 HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
 
 
 def validate(stage: str, setup: Setup) -> None:
-    """Raise UsageError if the pods do not fit, the hog cannot cause evictions, or the claims cannot be judged."""
+    """Raise UsageError if the eviction stage cannot run with these pods, this node or this eviction threshold.
+
+    It is also raised if a claim asks which ranking rule fits the order, and the pods cannot tell the rules apart.
+    """
     experiment = setup.experiment
     names = select_pods(stage, experiment)
     if not names:
@@ -96,7 +106,10 @@ def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
 
 
 def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
-    """Return a line for each setting that the pressure of the stage may not wait for."""
+    """Return warnings about settings that may have no effect on the evictions.
+
+    These are a ``lives_s`` that can end a container first, and an ``evictionSoft`` that ``evictionHard`` overtakes.
+    """
     lines = []
     for name in select_pods(stage, experiment):
         if 0 < experiment.cases[name].lives_s < estimate(stage, experiment):
@@ -122,7 +135,7 @@ def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold
 
 
 def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
-    """Raise UsageError if a claim reads ``models``, and these pods cannot distinguish the ranking models."""
+    """Raise UsageError if a claim asks which ranking rules fit (``models``), and these pods cannot tell them apart."""
     if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
         return
     specs = {name: spec for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES}
@@ -149,7 +162,10 @@ def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mi
 
 
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods of a stage. ``eviction`` defaults to those that allocate memory, or else to all."""
+    """Return the names of the pods that the stage evicts: its ``pods`` in cases.toml.
+
+    Without that key, ``eviction`` takes the pods that allocate memory, or else all; ``eviction-priority`` takes none.
+    """
     default: tuple[str, ...] = ()
     if stage == "eviction":
         allocating = tuple(name for name in experiment.pods if experiment.cases[name].allocated_mib)
@@ -158,7 +174,7 @@ def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
 
 
 def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
-    """Render the pods and the built-in cases that the stage needs."""
+    """Return the YAML of the stage's pods and objects, the lab's helper pods and the namespace, by name."""
     return experiment.render_stage(stage, *select_pods(stage, experiment), *HELPER_PODS, "namespace")
 
 
@@ -205,7 +221,7 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
 
 
 def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
-    """Raise NodeError if a percentage of this node's memory is too low a threshold."""
+    """Return the eviction threshold in force on this node. Raise NodeError if it is too low to cross safely."""
     capacity_mib = room.capacity_mib if room else int(ctx.cluster.node.facts["memory_mib"])
     threshold = _find_threshold(ctx.experiment, capacity_mib)
     if reason := threshold.explain_unreachable():
@@ -223,7 +239,10 @@ def _compute_usage_mib(experiment: Experiment, case: str) -> int:
 
 
 def _reset_node(ctx: StageContext) -> None:
-    """Free the node's memory. A restarted kubelet skips ``evictionPressureTransitionPeriod``."""
+    """Delete the pods, drop the page cache and restart the kubelet, so that the memory pressure ends at once.
+
+    Without the restart, the kubelet would report it until ``evictionPressureTransitionPeriod`` has passed.
+    """
     ctx.delete_pods(list(ctx.list_pods()))
     if error := page_cache.drop(ctx.host):
         ctx.progress(f"cannot drop the page cache: {error}")
@@ -232,7 +251,7 @@ def _reset_node(ctx: StageContext) -> None:
 
 @contextmanager
 def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) -> Iterator[None]:
-    """If the block fails and a pod was evicted, report the eviction instead."""
+    """If the block raises NodeError and the kubelet has evicted a pod, raise an error about that eviction instead."""
     try:
         yield
     except NodeFault:
@@ -243,7 +262,10 @@ def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) ->
 
 
 def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) -> str:
-    """Save the pods and the node before the hog starts, and return the pod list. Raise NodeError after an eviction."""
+    """Save the Pod and Node objects before the memory pressure begins, and return the JSON of the PodList.
+
+    Raise NodeError if a pod has already been evicted.
+    """
     text = ctx.kubectl.get_text("pods", "-A")
     ctx.save(f"{number}-pods-before.json", text)
     ctx.save(f"{number}-node-before.json", ctx.get_node_json())
@@ -252,7 +274,10 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 
 
 def params(options: Options) -> dict[str, Any]:
-    """Return the sampling parameters for the default threshold. Another one is stamped as a kubelet setting."""
+    """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
+
+    They assume the lab's default eviction threshold. Another threshold is recorded with the kubelet settings.
+    """
     return {
         "threshold": EVICTION_THRESHOLD,
         "pressure_transition_s": PRESSURE_TRANSITION_S,

@@ -1,4 +1,4 @@
-"""The eviction threshold that the hog crosses, and the target that follows from it."""
+"""Find the kubelet's eviction threshold for ``memory.available``, and how far below it the stage takes the node."""
 
 from __future__ import annotations
 
@@ -15,19 +15,23 @@ from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
 SHORTAGE_MIB = 200
-"""The size of the shortage that the hog causes. The ``crossing`` module makes sure that the kubelet sees one."""
+"""How far below the eviction threshold the stage takes MemAvailable. A low threshold is only halved.
+
+The ``crossing`` module lowers the target further if the kubelet would not see a shortage.
+"""
 LEAST_MIB = 180
-"""The lowest threshold that the stage crosses. It is a little less than 5% of the default node."""
+"""The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
 LONG_GRACE_S = 240
-"""The stage waits this long for a soft threshold only if it cannot cross the hard one."""
+"""The grace period from which the stage ignores ``evictionSoft``, provided that it can cross ``evictionHard``."""
 UNITS_S = {"h": 3600, "m": 60, "s": 1}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Threshold:
-    """The ``memory.available`` of a kubelet ``setting``. A ``mib`` of 0 disables it.
+    """An eviction threshold for ``memory.available``. ``setting`` is ``evictionHard`` or ``evictionSoft``.
 
-    A soft threshold acts after ``grace_s``, and then gives a pod up to ``pod_grace_s`` to stop.
+    ``mib`` is 0 if none is set. A soft threshold acts after ``grace_s``, and then gives a pod up to ``pod_grace_s`` to
+    stop.
     """
 
     setting: str
@@ -37,7 +41,7 @@ class Threshold:
 
     @property
     def target_mib(self) -> int:
-        """The most memory that the hog may leave available: 824 MiB for 1Gi, and 100 MiB for 200Mi."""
+        """The most memory that the stage leaves available: 824 MiB for a threshold of 1Gi, and 100 MiB for 200Mi."""
         return max(self.mib - SHORTAGE_MIB, self.mib // 2)
 
     def explain_unreachable(self) -> str:
@@ -61,7 +65,10 @@ class Threshold:
 
 
 def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
-    """Return the highest threshold of a kubelet configuration, unless its grace period is needlessly long."""
+    """Return the eviction threshold of a kubelet configuration that the stage crosses: the higher of hard and soft.
+
+    A soft one with a grace period of ``LONG_GRACE_S`` or more is chosen only if the hard one is too low to cross.
+    """
     hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
     soft_mib = _read_mib(config, "evictionSoft", capacity_mib)
     grace = get_mapping(config, "evictionSoftGracePeriod").get(SIGNAL, "")
@@ -74,7 +81,10 @@ def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
 
 
 def compute_reserved_mib(config: Mapping[str, Any]) -> int:
-    """Return the memory that the pods' cgroup may not use. The kubelet also applies its thresholds to that cgroup."""
+    """Return the memory of ``kubeReserved`` plus ``systemReserved`` in MiB, or 0 if allocatable is not enforced.
+
+    The pods' cgroup may not use this memory, and the kubelet also applies its eviction thresholds to that cgroup.
+    """
     if config.get("enforceNodeAllocatable") in ([], ["none"]):
         return 0
     amounts = [get_mapping(config, name).get("memory", 0) for name in ("kubeReserved", "systemReserved")]

@@ -1,4 +1,4 @@
-"""The values of the eviction stage."""
+"""Declare the values of the eviction stage for claims, reports and exports, such as the order and the times."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from lab.stages.eviction.repetition import Evicted, Repetition
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Victim:
-    """A pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
+    """What happened to a pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
 
     repetition: Repetition
     short_name: str
@@ -29,7 +29,7 @@ class Victim:
     eviction: Evicted | None
 
     def locate(self) -> str:
-        """Return the source of its eviction."""
+        """Return the file and line that show the pod's eviction, such as ``1-kubelet.log:42``, or an empty string."""
         if self.eviction is None:
             return ""
         return f"{self.repetition.repetition}-kubelet.log:{self.eviction.line}"
@@ -48,7 +48,7 @@ def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
 
 
 def _to_lists(orders: list[tuple[str, ...]] | None) -> list[list[str]] | None:
-    """Claims compare these with lists."""
+    """Convert tuples of pod names to lists, because claims compare them with list literals. None stays None."""
     return None if orders is None else [list(order) for order in orders]
 
 

@@ -20,22 +20,28 @@ from lab.stages.common.collecting.startup import explain_stuck
 STATUS_S = 20.0
 """The time limit for the API server to learn why a pod stopped."""
 PROCESSES_PER_MIB = 4
-"""At least this many busy shells fit in a MiB."""
+"""How many busy shell processes fit in one MiB at least. It bounds what they add to a pod's working set."""
 
 
 def compute_file_mib(case: Case) -> int:
-    """Return the size of a pod's files. The kernel decides how much of that is in the working set."""
+    """Return the MiB of files that a pod's containers create. The kernel decides how much of that is working set."""
     return sum(load.file_mib + load.write_mib for load in case.list_loads())
 
 
 def _compute_extra_mib(case: Case) -> int:
-    """Return the most that a pod's other loads add to its allocation, with the kernel's records of its files."""
+    """Return the most that a pod's files and busy processes can add to its working set, in MiB.
+
+    Files count twice, to allow for the kernel's own records of them.
+    """
     processes = sum(load.busy for load in case.list_loads())
     return 2 * compute_file_mib(case) + processes // PROCESSES_PER_MIB
 
 
 def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
-    """Wait in repetition ``number``. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit."""
+    """Wait until the kubelet reports at least about ``sizes_mib`` as the working set of each pod.
+
+    ``number`` is that of the repetition. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit.
+    """
     if any(compute_file_mib(ctx.experiment.cases[name]) for name in pods):
         _wait_steady(ctx, pods, sizes_mib, number)
     _wait_allocated(ctx, pods, sizes_mib, number, f"{number}-working-sets.jsonl")
@@ -61,7 +67,7 @@ def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: M
 def _wait_allocated(
     ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int, file: str
 ) -> str:
-    """Wait until every pod uses at least its size. Return the script's output."""
+    """Wait until every pod's working set has reached its size in ``sizes_mib``. Return the output of working_set.py."""
     limit_s = float(ctx.params["working_set_deadline_s"])
     extra_mib = max(_compute_extra_mib(ctx.experiment.cases[name]) for name in pods)
     # Adding this to both the sizes and the tolerance raises only the upper bound.

@@ -1,10 +1,10 @@
-"""Keep the user's policies away from the lab's own pods.
+"""Keep the user's policies away from the lab's helper pods, such as the busy neighbour of the cpu stage.
 
-If a stage applies a policy, its helper pods run beside the critical pod in kube-system. An admission policy can also
-match that namespace, so it gets a condition that exempts these pods.
+If a stage applies a LimitRange or another policy, its helper pods run in kube-system. An admission policy can also
+match that namespace, so it gets a match condition that exempts these pods.
 
-A PriorityClass with ``globalDefault`` is meant to reach them. They then stay equal to the user's other pods without a
-class, which could otherwise preempt them.
+A PriorityClass with ``globalDefault`` does apply to them, on purpose. Otherwise the user's pods would get a higher
+priority, and could preempt them.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def load_objects(manifest: str) -> list[JSON]:
 
 
 def exempt(manifest: str) -> str:
-    """Return a manifest whose admission policies skip the helper pods."""
+    """Return the manifest with a match condition in each admission policy that exempts the lab's helper pods."""
     objects = load_objects(manifest)
     policies = [obj for obj in objects if obj["kind"] in ADMISSION_KINDS]
     for policy in policies:

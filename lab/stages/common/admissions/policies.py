@@ -1,10 +1,8 @@
-"""Put the objects of a stage where :mod:`lab.experiment.reach` wants them, and name what that cannot achieve.
+"""Choose the namespaces in which a stage applies LimitRanges, quotas and the objects that pods refer to.
 
-A stage runs the pods of all manifests in one namespace. So a LimitRange in ``shop`` is
-
-* applied if the stage's pods are all in ``shop``,
-* left out if they are all in other namespaces,
-* refused if some are in ``shop`` and some are not.
+A stage runs the pods of all manifests in one namespace, yet each pod should get only the policies of the namespace that
+its manifest names. So a LimitRange in ``shop`` is applied if the stage's pods are all in ``shop``, left out if none is,
+and a usage error if only some are. The rules are in :mod:`lab.experiment.reach`.
 """
 
 from __future__ import annotations
@@ -27,11 +25,14 @@ from lab.stages.common.pod_use import StagePods
 
 Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
-"""The namespaces in which a stage creates objects, for those where that differs from their rendered manifest."""
+"""The namespaces in which a stage creates each object, if they differ from the one in its rendered manifest.
+
+An empty tuple means that the object is not created at all.
+"""
 
 
 def _list_objects(stage: StagePods, experiment: Experiment, influence: Influence) -> list[ResidentObject]:
-    """Return the objects with this influence that a stage or one of its steps applies."""
+    """Return the objects that a stage or its steps apply and that act on pods in this way, for example as a policy."""
     if not experiment.merges_namespaces:
         return []
     objects = []
@@ -77,19 +78,29 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the moves of the policies, and the copies of the objects that the pods refer to."""
+    """Return the objects that a stage creates elsewhere than their rendered manifest says, with their namespaces.
+
+    These are the LimitRanges and quotas of :func:`find_policy_moves`, and the objects of :func:`find_copies`.
+    """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the policies that follow their pods, or are left out. One of a step stays where it is rendered."""
+    """Return the LimitRanges and quotas that must go to the namespace in which their pods really run.
+
+    Each maps to that namespace, or to ``()`` if it concerns none of the stage's pods and is left out. Policies that a
+    step applies are not included.
+    """
     in_steps = _list_step_cases(stage, experiment)
     policies = [policy for policy in list_policies(stage, experiment) if policy.case not in in_steps]
     return _place(policies, stage, experiment)
 
 
 def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the objects of ``kube-*`` that a pod refers to, such as a ConfigMap with ``("kube-system", "lab")``."""
+    """Return the objects of ``kube-*`` namespaces that must also exist where the pods that refer to them run.
+
+    Each maps to all its namespaces, such as ``("kube-system", "lab")`` for a ConfigMap.
+    """
     if experiment.leaves_objects_behind:
         return {}
     return _place(_list_objects(stage, experiment, Influence.REFERENCE), stage, experiment)
@@ -102,9 +113,10 @@ def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Expe
 
 
 def format_moves(case: str, moves: Moves) -> str:
-    """Return a comment such as ``# LimitRange: lab`` for each object of this case that goes to other namespaces.
+    """Return a comment such as ``# LimitRange: lab`` for each object of a case that goes to other namespaces.
 
-    It is hashed with the manifest, so that the stamp changes with those namespaces.
+    A case is a named entry of the experiment. The comment is hashed with its manifest, so that results measured with
+    the objects in different namespaces are not mixed.
     """
     lines = []
     for obj, namespaces in moves.items():
@@ -114,7 +126,11 @@ def format_moves(case: str, moves: Moves) -> str:
 
 
 def apply_moves(case: str, manifest: str, moves: Moves) -> str:
-    """Return the manifest of a case with each object once for each of its namespaces. It can be empty."""
+    """Return a manifest with each object repeated for each namespace that ``moves`` gives it.
+
+    ``case`` is the manifest's name in the experiment. Objects without any namespace in ``moves`` are dropped, so the
+    result can be empty.
+    """
     by_kind = {obj.kind: namespaces for obj, namespaces in moves.items() if obj.case == case}
     if not by_kind:
         return manifest
@@ -126,9 +142,10 @@ def apply_moves(case: str, manifest: str, moves: Moves) -> str:
 
 
 def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
-    """Return a line for each policy that reaches no pod, and for each pod that misses an object of ``kube-*``.
+    """Return warnings about objects that do not apply to pods because their namespaces differ.
 
-    A line about the whole experiment is the same for every stage, so that the plan and the reports have it once.
+    For example, a LimitRange applies to no pod, or a pod without a namespace refers to a ConfigMap in kube-system. A
+    warning about the whole experiment is worded the same for every stage, so that reports show it once.
     """
     if not experiment.merges_namespaces:
         return []
@@ -154,7 +171,7 @@ def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
-    """Return the rest of a line, which names the pods without a namespace, if there are any."""
+    """Return the end of a warning that advises adding ``namespace`` to these pods, or an empty string without any."""
     if not pods or not namespace:
         return ""
     names = ", ".join(pod.name for pod in pods)
@@ -213,7 +230,10 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return, for each pod, the substitutions that follow from the policies of a stage."""
+    """Return, by pod name, how the stage's LimitRanges and quotas act differently than in the user's cluster.
+
+    For example, a quota counts only one replica of a workload. Each difference maps to the kinds or pods concerned.
+    """
     policies = list_policies(stage, experiment)
     if not policies:
         return {}

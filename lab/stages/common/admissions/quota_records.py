@@ -20,7 +20,7 @@ _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
-    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources that were counted."""
+    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources of pods and their PVCs."""
 
     name: str
     hard: dict[str, str]
@@ -28,7 +28,7 @@ class Quota:
 
     @classmethod
     def from_object(cls, obj: JSON) -> Quota:
-        """Leave out the usage of objects that the lab has not submitted to the quota, such as Services."""
+        """Read a ResourceQuota object, without the usage of kinds that the lab does not submit, such as Services."""
         usage = obj.get("status", {}).get("used", {})
         used = {resource: value for resource, value in usage.items() if _is_counted(resource, value)}
         hard = obj.get("spec", {}).get("hard", {})
@@ -43,7 +43,7 @@ def _is_counted(resource: str, used: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RolloutResult:
-    """How the rollout of a Deployment fares under the quotas."""
+    """A sentence on whether a Deployment's rollout fits into the quotas, and whether it cannot replace any pod."""
 
     text: str
     is_stuck: bool = False
@@ -51,7 +51,7 @@ class RolloutResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaNamespace:
-    """A namespace with quotas, the pods that it judged, and a remark on the rollout of each Deployment among them."""
+    """A namespace with ResourceQuotas, the pods submitted to it, and whether each Deployment's rollout fits."""
 
     pods: list[str]
     quotas: list[Quota]
@@ -66,7 +66,10 @@ class QuotaNamespace:
 
 
 def read_quota_namespaces(raw: Raw) -> dict[str, QuotaNamespace]:
-    """Return the last record of every namespace. Unreadable records are skipped: no result needs them."""
+    """Return the last stored state of the quotas in each namespace, from the raw files ``quotas-*``.
+
+    Unreadable files are skipped, because no measured value depends on them.
+    """
     quota_namespaces = {}
     files = sorted(name for name in raw if name.startswith(QUOTAS_PREFIX))
     for name in files:
@@ -82,7 +85,10 @@ def read_quota_namespaces(raw: Raw) -> dict[str, QuotaNamespace]:
 
 
 def judge_rollout(trial: JSON) -> RolloutResult:
-    """Say how a rollout of the unchanged pod template fares under the quotas."""
+    """Return whether a rollout of a Deployment fits into the quotas, such as "a rollout's surge of 1 pod fits".
+
+    ``trial`` is the stored record of how many replicas and surge pods the API server admitted.
+    """
     if "error" in trial:
         return RolloutResult(f"cannot tell whether a rollout fits: {trial['error']}")
     if "rejection" in trial:

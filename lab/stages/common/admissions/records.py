@@ -1,4 +1,4 @@
-"""Read what an attempt stored about the admission and the substitutions of its pods."""
+"""Read the stored dry runs of the user's pods, and the changes that the lab made to run them (substitutions)."""
 
 from __future__ import annotations
 
@@ -21,27 +21,30 @@ STATIC_PREFIX = "static-pod-"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Admission:
-    """The stored dry run of an original pod. ``qos`` is None if it was rejected."""
+    """The stored result of a server-side dry run of a pod as the user wrote it. ``qos`` is None if it was rejected."""
 
     qos: str | None
     warnings: list[str]
     substitutions: list[str]
-    """The sentences of the release that measured the pod."""
+    """A sentence for each change that the lab made to the pod, as worded at the time of the measurement."""
     effects: dict[str, SubstitutionEffect] = field(default_factory=dict)
     dropped: list[str] = field(default_factory=list)
     """The fields that the API server did not store. Releases up to 0.5.0 did not record them."""
     edited: EditedPod | None = None
-    """None unless the API server accepted both pods."""
+    """The pod's spec before and after the lab's changes. None unless the API server accepted both forms."""
     replicas: JSON | None = None
     rollout: str = ""
-    """How a rollout fares under the quotas, if the pod is that of a Deployment."""
+    """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
     is_rollout_stuck: bool = False
     owner_rejection: str = ""
-    """Why the API server rejected the workload. The pod of a partial one runs all the same."""
+    """Why the API server rejected the pod's workload, such as its Deployment, or an empty string.
+
+    If the workload's manifest is merely incomplete, its pod is run all the same.
+    """
 
     @property
     def admitted_pods(self) -> int | None:
-        """How many of the workload's pods were admitted, if a further one was rejected."""
+        """How many replicas of the workload were admitted before one was rejected. None if none was rejected."""
         return self.replicas["admitted"] if self.replicas and self.replicas["rejection"] else None
 
     @property
@@ -127,7 +130,10 @@ def _read_edited(record: JSON) -> EditedPod | None:
 
 
 def format_static_pod(pod: Substituted) -> str:
-    """Return the record of a static pod's substitutions. It has no dry run, as the API server does not admit it."""
+    """Return the JSON that records a static pod's spec before and after the lab's changes.
+
+    Other pods have this in the record of their dry run, but a static pod does not pass through admission.
+    """
     record = {
         "pod": pod.pod["metadata"]["name"],
         **format_record(pod),
@@ -138,7 +144,7 @@ def format_static_pod(pod: Substituted) -> str:
 
 
 def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
-    """Return the accepted and the static pods of an attempt, before and after their substitutions."""
+    """Return the spec of each accepted or static pod before and after the lab's changes, such as another image."""
     pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
     for name in raw:
         if name.startswith(STATIC_PREFIX):
@@ -153,7 +159,10 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
 
 
 def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool = True) -> list[str]:
-    """List the API server's warnings and the substitutions of an attempt."""
+    """Return the report's notes on the admission of each pod, such as warnings of the API server.
+
+    With ``with_substitutions``, the changes that the lab made to the pods follow.
+    """
     admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
     notes = []
     for name, pod in admissions.items():
@@ -167,7 +176,7 @@ def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool 
 
 
 def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
-    """Return the substitutions, indented under the pods that they apply to."""
+    """Return lines that list the lab's changes to pods, indented under titles like ``Substituted in web:``."""
     output = []
     for title, lines in _group_by_title(by_pod).items():
         output.append(title)
@@ -176,7 +185,7 @@ def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
 
 
 def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
-    """Return the substitutions under a title that names the pods which share them."""
+    """Group the sentences about the lab's changes to pods under titles such as ``Substituted in web, db:``."""
     pods_by_line: dict[str, list[str]] = {}
     for name, lines in by_pod.items():
         for line in lines:

@@ -1,4 +1,4 @@
-"""The requests about admission that several stages send."""
+"""API requests that several stages need to find out whether pods are admitted, such as a Pod Security dry run."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not
 
 
 def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
-    """Return the refusal of a pod by the Pod Security labels that a namespace has at the moment, if any.
+    """Submit a pod to ``namespace`` as a dry run. Return the response if Pod Security rejects it, or else None.
 
-    The pod's ServiceAccount and policies are in the lab's namespace, so all other answers come from there.
+    Other rejections are ignored, because the pod's ServiceAccount and policies exist only in the lab's namespace.
     """
     spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
     path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"
@@ -28,12 +28,15 @@ def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed |
 
 
 def move_pod(pod: JSON, namespace: str) -> JSON:
-    """Return the pod in another namespace."""
+    """Return a copy of a Pod object with ``metadata.namespace`` set to ``namespace``."""
     return {**pod, "metadata": {**pod["metadata"], "namespace": namespace}}
 
 
 def wait_for_namespace(create_pod: Callable[[], CompletedT]) -> CompletedT:
-    """Repeat a request while every pod is rejected, because the controllers lag behind a new namespace or quota."""
+    """Call ``create_pod`` until the namespace is ready for pods, for up to 60 s, and return the last response.
+
+    A new namespace rejects every pod until its default ServiceAccount exists and its quotas have a status.
+    """
 
     def probe() -> tuple[CompletedT | None, str]:
         result = create_pod()

@@ -39,9 +39,10 @@ def _is_counted(quota: JSON) -> bool:
 
 
 def wait_for_policies(ctx: StageContext) -> None:
-    """Wait until the API server has loaded the validating policies, which no status reports.
+    """Wait until the API server enforces the ValidatingAdmissionPolicies, which no status field reports.
 
-    It loads all of them at once. So the lab adds one of its own, and waits for its warning about a PodTemplate.
+    The API server loads all policies at once. So this adds a temporary policy, and submits a PodTemplate as a dry run
+    until that policy warns about it.
     """
     items = []
     for kind, spec in _PROBE_POLICY.items():

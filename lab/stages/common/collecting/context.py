@@ -1,4 +1,4 @@
-"""The context in which a stage collects raw output."""
+"""``StageContext``, through which a stage manages pods, runs scripts on the node and saves their raw output."""
 
 from __future__ import annotations
 
@@ -33,15 +33,18 @@ from lab.stages.common.pod_use import StagePods
 
 T = TypeVar("T")
 NO_DEADLINE = Deadline(math.inf)
-"""For a probe that ends the wait by itself."""
+"""A deadline that never expires, for a polled function that enforces a time limit of its own."""
 POD_START_S = 400.0
 POD_STOP_S = 240.0
 USUAL_S = 10.0
 """The time within which pods usually start or stop."""
 POLICY_S = 3.0
-"""``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
+"""The seconds to wait after changing an admission policy. The API server recompiles them once per second.
+
+See ``policySource`` in k8s.io/apiserver.
+"""
 REJECTED = "rejected: "
-"""It marks a rejection among the stored reasons why pods do not run, so it is a part of the stored format."""
+"""The prefix of the reason why a pod does not run, if the API server rejected it. Stored results contain it."""
 REJECTION_WORDS = ("(Forbidden)", " is invalid")
 """How kubectl reports that the API server has rejected an object."""
 REJECTED_OBJECTS = "rejected-objects.txt"
@@ -59,7 +62,10 @@ cat "$out"
 cat "$out.stderr" >&2
 exit $status
 """
-"""Run a script in its own slice. The output is buffered, so that network traffic does not disturb the measurement."""
+"""A shell script that runs a Python script on the node in the systemd slice ``lab.slice``, with a time limit.
+
+The output is held in a file until the end, so that network traffic does not disturb the measurement.
+"""
 STOP_MEASURING = ("systemctl", "kill", "--signal=INT", "lab.slice")
 
 KILL_PODS = """\
@@ -70,7 +76,10 @@ for uid; do
     done
 done
 """
-"""The lab's containers ignore SIGTERM, and the kubelet waits at least two seconds before it sends SIGKILL."""
+"""A shell script that kills all processes of the pods with the given UIDs at once, through ``cgroup.kill``.
+
+That saves time: the lab's containers ignore SIGTERM, and the kubelet waits at least two seconds to send SIGKILL.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,28 +92,38 @@ class RunningPod:
 
 
 class SubstitutionError(NodeError):
-    """The lab cannot run a pod that is equivalent to the original."""
+    """The lab's changes to a pod, such as its busybox image, cannot yield a pod equivalent to the original."""
 
 
 class PodGate:
-    """What pods pass before they are created. This one is open: ``lab.preparation`` has that for a user's pods."""
+    """The hooks that check pods before a stage creates them. This base class lets every pod through.
+
+    ``AdmissionGate`` in ``lab.preparation`` overrides them to submit the user's original pods to the API server.
+    """
 
     @contextmanager
     def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
-        """Yield the order in which the block creates the ``new`` pods. An earlier stage has left the ``kept`` ones."""
+        """Wrap the creation of the ``new`` pods, and yield their names in the order in which to create them.
+
+        ``kept`` are the pods that the stage also needs, but that already exist.
+        """
         yield new
 
     def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
-        """Return the API server's rejection of a pod as it was written, if any. May raise SubstitutionError."""
+        """Return the API server's response if it rejects the pod as the user wrote it, and otherwise None.
+
+        This base class always returns None. A subclass may raise SubstitutionError.
+        """
         return None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StageContext:
-    """One attempt of a stage on a cluster.
+    """What a stage uses while it measures: the cluster, the experiment, and methods to manage pods and save output.
 
-    ``save(name, text)`` stores raw output immediately. ``params`` are part of the stamp; ``seed`` is not.
-    ``progress(text)`` logs a line; ``status(text, done)`` reports the current activity and the completed fraction.
+    ``save(name, text)`` stores a file of raw output immediately. ``params`` are the result of ``Stage.params``.
+    ``progress(text)`` logs a line; ``status(text, done)`` reports the current activity and the completed fraction. The
+    methods name a pod by its case (its entry in the experiment), and ``changes`` override that case's settings.
     """
 
     cluster: Cluster
@@ -121,16 +140,21 @@ class StageContext:
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
-    """The pods that were rejected, do not fit or crash, or an unsafe ``hog``. Another attempt would not change that."""
-    applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The manifests of the objects in the cluster, by case and by the namespaces that they go to.
+    """The pods that a retry would not start either, because they were rejected, do not fit or crash.
 
-    The stages of a node share it."""
+    The eviction stage adds ``hog`` if it cannot safely put the node under memory pressure.
+    """
+    applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """The manifests of the objects other than pods that are now applied. All stages on a node share this mapping.
+
+    A key is the name of a case (an entry of the experiment) and the text of ``policies.format_moves`` for it, which
+    changes if the objects go to other namespaces.
+    """
     gate: PodGate = field(default_factory=PodGate)
 
     @property
     def host(self) -> Host:
-        """The node."""
+        """The connection through which commands run on the node."""
         return self.cluster.node.host
 
     @property
@@ -139,12 +163,15 @@ class StageContext:
         return self.cluster.kubectl
 
     def script(self, name: str, *args: str, timeout_s: float = 90.0, repeatable: bool = False) -> Completed:
-        """Run a node script."""
+        """Run a Python script of ``node-scripts/`` on the node, and return its output and exit status."""
         argv = ("python3", f"{PROJECT_FOLDER}/node-scripts/{name}", *args)
         return self.host.run(Command(argv=argv, timeout_s=timeout_s, repeatable=repeatable))
 
     def measure(self, name: str, save_as: str, *args: str, timeout_s: float) -> tuple[str, str]:
-        """Run a node script in isolation and save its output. Return the output and an error message, if any."""
+        """Run a script of ``node-scripts/`` in a systemd slice of its own, and save its output as ``save_as``.
+
+        Return the output and an error message, which is empty if the script succeeded.
+        """
         output = f"{PROJECT_FOLDER}/out/{save_as}"
         script = f"{PROJECT_FOLDER}/node-scripts/{name}"
         argv = ("sh", "-c", MEASURE_SCRIPT, "sh", output, str(int(timeout_s)), script, *args)
@@ -160,7 +187,7 @@ class StageContext:
         self.host.run(Command(argv=STOP_MEASURING, check=False))
 
     def explain_error(self, error: LabError) -> str:
-        """Return the message of an error. That of a timeout says whether the node was starved."""
+        """Return the message of an error. For a timeout, add the evidence if the node was short of CPU time."""
         return self._explain_delay(str(error)) if isinstance(error, WaitTimeout) else str(error)
 
     def _explain_delay(self, text: str) -> str:
@@ -188,7 +215,7 @@ class StageContext:
         return running[case]
 
     def delete_other_pods(self, cases: Sequence[str]) -> None:
-        """Delete the pods of the lab's namespace, except those of these cases that are running."""
+        """Delete all pods in the lab's namespace, except those that are named in ``cases`` and are running."""
         others = []
         for name, pod in self.list_pods().items():
             if name not in cases or not read_status(pod).is_running:
@@ -216,7 +243,7 @@ class StageContext:
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Submit a pod for admission. Return why it must not be created, or an empty string."""
+        """Submit the named pod for admission. Return why it must not be created, or an empty string if it may be."""
         try:
             rejection = self.gate.admit(self, name, changes)
         except (SubstitutionError, CommandError) as error:
@@ -227,7 +254,7 @@ class StageContext:
         return REJECTED + format_rejection(rejection.stderr)
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
-        """Return whether an earlier stage has left this pod with another load."""
+        """Return whether an existing pod must be recreated, because its first container runs another command."""
         if self.experiment.cases[name].namespace != NAMESPACE:
             return False
         wanted = self.experiment.render_spec(name, **changes)
@@ -243,9 +270,10 @@ class StageContext:
             self.kubectl.create(_get_last_object(manifest))
 
     def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
-        """Create the pods that do not exist. Return those that run, and the reasons why the others do not.
+        """Create the named pods unless they exist, and wait. Return the running ones, and why the others do not run.
 
-        Pods that memory pressure displaces are created once more when it has ended. A second time raises NodeError.
+        Pods that memory pressure evicts or keeps off the node are created again once it has ended. If that happens a
+        second time, raise NodeError.
         """
         failures, pods, stuck = self._create_and_wait(cases, changes)
         if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
@@ -275,7 +303,7 @@ class StageContext:
         return failures, pods, stuck
 
     def delete_cases(self, cases: Sequence[str]) -> None:
-        """Delete the pods of these cases, in any namespace, and wait until they are gone."""
+        """Delete the named pods, each in the namespace that the experiment gives it, and wait until they are gone."""
         by_namespace = group_pairs((self.experiment.cases[name].namespace, name) for name in cases)
         for namespace, names in by_namespace.items():
             self.kill_pods(names, namespace)
@@ -283,14 +311,17 @@ class StageContext:
             self.wait_deleted(names, namespace)
 
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
-        """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
+        """Create the named pod without waiting for it to start, and return the API server's response.
+
+        If the API server rejects the pod as the user wrote it, return that rejection instead.
+        """
         if rejection := self.gate.admit(self, name, changes):
             return rejection
         manifest = _get_last_object(self.experiment.render(name, **changes))
         return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
 
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
-        """Return the existing pods of these cases, from any namespace."""
+        """Return the Pod objects of the named pods that exist, each from the namespace that the experiment gives it."""
         items = self.kubectl.get("pods", "-A")["items"]
         pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
         found = {}
@@ -301,7 +332,7 @@ class StageContext:
         return found
 
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
-        """Return the existing pods, and the reasons why some do not run."""
+        """Wait until each named pod runs or is stuck. Return the Pod objects, and why some do not run, by name."""
         deadline = Deadline.after(POD_START_S)
         watch = StartWatch(self.kubectl)
         reported: set[str] = set()
@@ -425,9 +456,9 @@ class StageContext:
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self, *, wait: bool = True) -> None:
-        """Wait for a healthy node and start the critical pod that substitutes for CoreDNS.
+        """Wait for a healthy node, and start the system-cluster-critical pod that stands in for CoreDNS.
 
-        Without ``wait``, other pods can start alongside it; call this again before measuring.
+        With ``wait=False``, other pods can start alongside it; call this again before measuring.
         """
         self.wait_healthy()
         status = read_status(self.list_pods("kube-system").get("critical"))
@@ -439,7 +470,7 @@ class StageContext:
             self.add_pod("critical")
 
     def delete_critical(self) -> None:
-        """Delete the critical pod, if it exists."""
+        """Delete the lab's stand-in for CoreDNS, the pod ``critical`` in kube-system, if it exists."""
         if "critical" in self.list_pods("kube-system"):
             self.kubectl.request_deletion("kube-system", ["critical"])
             self.wait_deleted(["critical"], "kube-system")
@@ -466,9 +497,10 @@ def poll(
     interval_s: float = 0.5,
     trust_s: float = 0.0,
 ) -> T:
-    """Wait as :func:`lab.nodes.host.wait_until` does, but raise NodeFault as soon as a component exits.
+    """Call ``probe`` until the first item of its result is neither None nor False, and return that item.
 
-    Checking the components takes CPU time from the pods, so it can be postponed by ``trust_s``.
+    The second item describes the current state, for the WaitTimeout at the deadline. NodeFault is raised if a
+    Kubernetes component exits. That check takes CPU time from the pods, so it is skipped for the first ``trust_s``.
     """
     trusted = Deadline.after(trust_s)
 
@@ -481,7 +513,7 @@ def poll(
 
 
 def describe_failures(failures: Mapping[str, str]) -> str:
-    """Join the reasons why pods are not running."""
+    """Return one line on why pods do not run, such as ``pods a, b: was deleted or preempted``."""
     texts = []
     for reason, names in group_pairs((reason, name) for name, reason in failures.items()).items():
         noun = "pod" if len(names) == 1 else "pods"
@@ -496,5 +528,5 @@ def _read_running(name: str, pod: JSON) -> RunningPod:
 
 
 def _get_last_object(manifest: str) -> str:
-    """Return the pod. The admission check has applied the objects that precede it."""
+    """Return the last YAML document of a manifest, which is the pod. Those before it have already been applied."""
     return manifest.rpartition("\n---\n")[2]

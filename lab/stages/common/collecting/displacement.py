@@ -1,6 +1,7 @@
-"""Keep memory pressure of the node from displacing a stage's pods, and never record it as their behaviour.
+"""Prevent and detect unintended memory pressure that evicts a stage's pods or keeps them off the node.
 
-If the pods fill the page cache themselves, the cache and the pressure belong to the measurement and are left alone.
+Such an event must not be recorded as the pods' behaviour. If the pods write files themselves, their page cache and the
+resulting pressure are part of the measurement, and are left alone.
 """
 
 from __future__ import annotations
@@ -17,7 +18,10 @@ from lab.kubernetes.kubelet import pressure
 
 
 def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[None]:
-    """Apply :func:`lab.kubernetes.kubelet.pressure.prevent` to a block."""
+    """Return a context manager that keeps the page cache of other programs from causing memory pressure.
+
+    It does nothing on a local node, or if the experiment's pods write to disk themselves.
+    """
     if experiment.writes_to_disk:
         return nullcontext()
     return pressure.prevent(cluster.node)
@@ -38,7 +42,7 @@ def find_displaced(cluster: Cluster, experiment: Experiment, pods: Iterable[JSON
 
 
 def check(cluster: Cluster, experiment: Experiment, pods: Iterable[JSON]) -> None:
-    """Raise NodeError if memory pressure has displaced one of these pods."""
+    """Raise NodeError if memory pressure has evicted one of these pods, or kept it from being scheduled or admitted."""
     if displaced := find_displaced(cluster, experiment, pods):
         sample = pressure.read_sample(cluster.node, cluster.credentials_folder)
         event = f"memory pressure on the node kept {', '.join(displaced)} from running"

@@ -1,4 +1,7 @@
-"""Collect what containers see. The node script runs, and is part of the stamp, only if a pod needs it."""
+"""Collect what containers see from inside: Downward API variables, memory volumes and the outcome of writes.
+
+node-scripts/pod_inside.py reads these values. It runs, and is hashed as an input, only if a pod has any.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ SCRIPT = "pod_inside.py"
 
 
 def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ...]:
-    """Return the additional node scripts that these pods need."""
+    """Return ``("pod_inside.py",)`` if one of the pods has values to read from inside a container, or else ``()``."""
     for name in pods:
         if inside.has_values(experiment.render_spec(name)):
             return (SCRIPT,)
@@ -25,7 +28,7 @@ def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ..
 
 
 def validate_writes(experiment: Experiment) -> None:
-    """Raise UsageError for a load that cannot create its file."""
+    """Raise UsageError if cases.toml tells a container to write a file (``write_mib``) where it cannot."""
     for name in experiment.pods:
         case = experiment.cases[name]
         for container in case.containers:
@@ -39,7 +42,7 @@ def validate_writes(experiment: Experiment) -> None:
 
 
 def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
-    """Save the values of the pods in a raw pod list."""
+    """Read and save what the containers see from inside, for the pods in ``pod_list``, the JSON of a PodList."""
     pods = [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]
     if pods:
         ctx.save(prefix + inside.INSIDE_FILE, _read(ctx, pods))
@@ -66,7 +69,10 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
 
 
 def _has_stale_phase(pod: ListedPod) -> bool:
-    """After the last container has exited, the phase remains Running until the sandbox has stopped."""
+    """Return whether a pod that never restarts is still in phase Running although all its containers have exited.
+
+    The phase changes only once the sandbox has stopped.
+    """
     statuses = [container.status for container in pod.containers]
     has_ended = all(status.last_termination.reason and not status.is_running for status in statuses)
     return has_ended and pod.status.phase == "Running" and pod.spec.get("restartPolicy") == "Never"

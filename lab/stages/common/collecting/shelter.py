@@ -1,4 +1,4 @@
-"""Run the helper pods of a stage where the user's policies do not reach them."""
+"""Run the lab's helper pods in kube-system, where the user's LimitRanges and quotas do not apply to them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,11 @@ from lab.stages.common.collecting.context import StageContext
 
 @contextmanager
 def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
-    """Yield the context in which a stage creates its helper pods. Delete those that the next stage would not find."""
+    """Yield a context that creates the stage's helper pods in kube-system, away from the user's policies.
+
+    Those pods are deleted after the block, because the next stage would not look for them there. If the stage applies
+    no namespaced object and no admission policy, ``ctx`` is yielded unchanged.
+    """
     experiment = ctx.experiment
     kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}
     helpers = [name for name in by_name[stage].list_used_pods(experiment) if name in HELPERS]

@@ -14,7 +14,7 @@ from lab.stages.common.pod_use import StagePods
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Extras:
-    """What a stage adds to a snapshot. By default, it adds nothing."""
+    """The hooks by which a stage saves more than the Pod objects and cgroup files. By default, they do nothing."""
 
     wait: Callable[[StageContext], None] = lambda ctx: None
     """Runs when the pods have started, before anything is read."""
@@ -26,7 +26,10 @@ NO_EXTRAS = Extras()
 
 
 def collect(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS) -> None:
-    """Save a snapshot of the stage's pods, and record as a problem of the attempt which of them did not start."""
+    """Start the stage's pods, and save their Pod objects and cgroup files.
+
+    If some pods do not start, the reasons are added to ``ctx.problems``.
+    """
     with displacement.prevent(ctx.cluster, ctx.experiment):
         ctx.ensure_critical()
         failures = measure_pods(ctx, stage, extras)

@@ -25,20 +25,20 @@ from lab.rules.statuses import (
 )
 
 CONFIRM_S = 3.0
-"""How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
+"""The seconds for which a pod must be stuck before that is reported. The scheduler's and kubelet's caches may lag."""
 SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available")
-"""The words in messages of Kubernetes that are normal while a node, a driver or a namespace is new."""
+"""Parts of Kubernetes messages about obstacles that often go away, as when a node, driver or namespace is new."""
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
-"""Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
+"""The waiting reasons of a container whose image is unavailable. They are the lab's fault and decide no claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
-"""The runtime's wrappers and IDs in an event message."""
+"""Matches what is removed from an event's message: the container runtime's error prefixes and IDs."""
 
 
 class StuckCause(enum.Enum):
-    """Where a pod is stuck."""
+    """The point at which the start of a pod is stuck, such as scheduling, the sandbox or a postStart hook."""
 
     POD_FAILED = enum.auto()
     UNSCHEDULABLE = enum.auto()
@@ -62,31 +62,37 @@ class Stuck:
 
     @property
     def is_timeout(self) -> bool:
-        """Whether the kubelet has run out of time, and will try again. A probe may print anything."""
+        """Whether the pod is stuck on a timeout, after which the kubelet will try again.
+
+        The output of a failed probe does not count, because it can contain any text.
+        """
         return self.cause not in (StuckCause.PROBE, StuckCause.POD_FAILED) and is_timeout(self.message)
 
     @property
     def is_slow_to_clear(self) -> bool:
-        """Whether it may go away by itself after more than a few seconds."""
+        """Whether the obstacle may go away by itself, but only after more than a few seconds, like a FailedMount."""
         is_normal_at_first = self.reason == "FailedMount" or any(words in self.message for words in SLOW_TO_CLEAR)
         return self.is_timeout or is_normal_at_first
 
     @property
     def is_due_to_pod(self) -> bool:
-        """Whether the same pod would be stuck on such a node again."""
+        """Whether a retry would not help, because the pod itself is unschedulable or has a failing container."""
         is_lasting = not (self.is_slow_to_clear or self.is_node_fault)
         return is_lasting and self.cause in (StuckCause.UNSCHEDULABLE, StuckCause.CONTAINER)
 
     @property
     def is_node_fault(self) -> bool:
-        """Whether it says nothing about the pod."""
+        """Whether the lab's node is the cause and not the pod: it lacks a sysctl or an image, or its runtime failed."""
         if self.cause is StuckCause.MISSING_SYSCTL or self.reason in IMAGE_FAULTS:
             return True
         return self.cause is not StuckCause.PROBE and any(words in self.message for words in RUNTIME_FAULTS)
 
 
 class StartWatch:
-    """Tracks how long pods have had a reason not to start or, ``with_probes``, not to become ready."""
+    """Detects pods that are stuck while starting, from their status and events over several polls.
+
+    With ``with_probes``, a pod whose startup or readiness probe keeps failing also counts as stuck.
+    """
 
     def __init__(self, kubectl: Kubectl, *, with_probes: bool = False) -> None:
         self._kubectl = kubectl
@@ -96,7 +102,7 @@ class StartWatch:
         self._read_at = read_connected_s()
 
     def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, Stuck]:
-        """Return the lasting reasons by pod name. Call this in every poll."""
+        """Return why pods are stuck, by name, for those that have been so for long enough. Call this in every poll."""
         now = read_connected_s()
         if now - self._read_at >= 1:
             self._events = self._read_events("type%3DWarning")
@@ -148,7 +154,7 @@ def _list_hooked(pod: JSON) -> list[str]:
 
 
 def describe_hook(container: str) -> str:
-    """Say that a container is in its hook."""
+    """Return the message that a container is still in its postStart hook."""
     return f"container {container} is still in its postStart hook"
 
 

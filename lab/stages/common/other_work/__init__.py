@@ -1,1 +1,1 @@
-"""Other work on this machine: measure it, and wait until it leaves the CPUs to a stage."""
+"""Measure how much CPU other programs on this machine use, and wait until that is low enough for a stage."""

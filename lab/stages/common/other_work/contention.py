@@ -11,22 +11,22 @@ from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.values.tables import format_range
 
 MAX_OTHER_WORK = 0.1
-"""The cores that anything except the node and its control plane may use while durations are measured."""
+"""The CPU cores that programs other than the node and its control plane may use while durations are measured."""
 FREE_CORE_SHARE = 0.5
-"""The fraction of the free cores that other work may use in addition."""
+"""The fraction of the cores that the node does not need which other programs may use, on top of their limit."""
 MAX_VCPU_WAIT = 0.1
-"""The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
+"""The largest fraction of a measurement for which a vCPU may wait for a host core. Only old results record that."""
 NEIGHBOURS = 2
-"""The minimum number of busy processes in a neighbour without a load; it runs one per CPU."""
+"""The fewest busy processes that the cpu stage gives to the pod that competes for CPU. It runs one per CPU."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineLoad:
-    """The load on this machine during a window, in cores.
+    """The CPU usage on the machine that runs the lab during one period of measurement, in cores.
 
     ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
-    steal time. A control plane process that exited during the window maps to None. ``free_cores`` are those that the
-    node does not need; results that do not record them get no allowance for them.
+    steal time. In ``control_plane_cores``, a process that exited meanwhile has None. ``free_cores`` are those that the
+    node does not need, or 0 if the result does not record them.
     """
 
     seconds: float
@@ -38,7 +38,10 @@ class MachineLoad:
 
 
 def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: float) -> MachineLoad | None:
-    """Return the load between the closest snapshots that enclose ``start`` and ``end``, if any do."""
+    """Return the CPU usage on this machine from ``start`` to ``end``, which are Unix times.
+
+    It is computed from the closest snapshots of the CPU counters around that period, and is None without them.
+    """
     before = [entry for entry in snapshots if entry["wall"] <= start]
     after = [entry for entry in snapshots if entry["wall"] >= end]
     if not before or not after:
@@ -100,12 +103,12 @@ def _compute_vcpu_wait(first: Mapping[str, Any], last: Mapping[str, Any], second
 
 
 def compute_allowance(max_other_cores: float, free_cores: int) -> float:
-    """Return the cores that other work may use on a machine with so many free ones."""
+    """Return how many cores other programs may use: ``max_other_cores`` plus half of those the node does not need."""
     return max_other_cores + FREE_CORE_SHARE * free_cores
 
 
 def is_too_busy(load: MachineLoad, max_other_cores: float) -> bool:
-    """Return whether other work on this machine used more than its allowance."""
+    """Return whether other programs on this machine used more CPU than :func:`compute_allowance` permits."""
     return (load.other_cores or 0) > compute_allowance(max_other_cores, load.free_cores)
 
 
@@ -125,7 +128,10 @@ def find_load_problems(load: MachineLoad | None, max_other_cores: float = MAX_OT
 
 
 def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
-    """Return the load of the machine that runs a local node, if it is known for every window."""
+    """Return table rows on the host's CPU usage, such as ``{"host: other processes (cores)": "0.02-0.10"}``.
+
+    The result is empty unless each of the ``loads`` has the usage of other programs, which a remote node lacks.
+    """
     others = [max(0.0, load.other_cores) for load in loads if load.other_cores is not None]
     if not others or len(others) < len(loads):
         return {}
@@ -142,7 +148,10 @@ def _sum_plane_cores(load: MachineLoad) -> float:
 
 
 def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
-    """Return the order of the pods in a pair, which is counted from 0."""
+    """Return the order in which the pods are measured in repetition number ``pair``, counted from 0.
+
+    The mode ``alternate`` reverses the order in every second repetition. Any other mode shuffles it, using ``seed``.
+    """
     turn = list(names)
     if mode == "alternate":
         return turn if pair % 2 == 0 else turn[::-1]

@@ -1,4 +1,4 @@
-"""The samples of the load on this machine and on the node during an attempt. The runner's monitor takes them."""
+"""Record the CPU load of this machine and of the node while a stage runs. ``lab.runner.monitor`` takes the samples."""
 
 from __future__ import annotations
 
@@ -16,15 +16,16 @@ from lab.nodes.local import load
 from lab.observe.starvation import Starvation, Waits
 
 RECENT_S = 60.0
-"""The period before a timeout in which starvation may explain it."""
+"""How many seconds before a timeout are searched for a lack of CPU time on the node that could explain it."""
 Listener = Callable[[Sequence[JSON]], None]
 
 
 class LoadLog:
-    """``snapshots`` are those of this machine. ``read_node_lines`` returns new output of node-scripts/cpu_waits.py.
+    """The samples of CPU load that are taken on this machine and on the node while a stage runs.
 
-    If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones. ``get_own_core`` returns the
-    CPU to which the node is confined at the moment, if any.
+    ``snapshots`` are the CPU counters of this machine. ``read_node_lines`` returns new output of
+    node-scripts/cpu_waits.py. If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones.
+    ``get_own_core`` returns the CPU to which the node is pinned at the moment, if any.
     """
 
     def __init__(
@@ -49,7 +50,7 @@ class LoadLog:
         self._lock = threading.RLock()
 
     def expect_samples(self) -> None:
-        """Record that the node is a real one, so that it is a gap in the evidence if no sample ever arrives."""
+        """Record that the node should send samples, so that their absence later counts as missing evidence."""
         self._records[0]["expects_samples"] = True
 
     def sample(self) -> None:
@@ -72,7 +73,10 @@ class LoadLog:
 
     @contextmanager
     def record(self, listener: Listener = lambda snapshots: None) -> Iterator[list[JSON]]:
-        """Provide the snapshots that enclose the block. ``listener`` gets them as they grow, and must not block."""
+        """Yield a list that collects the snapshots of this machine's CPU counters from before until after the block.
+
+        ``listener`` is called with the list whenever it grows, and must not block.
+        """
         taken: list[JSON] = []
 
         def add() -> None:
@@ -90,12 +94,12 @@ class LoadLog:
                 self._listener = lambda: None
 
     def format(self) -> str:
-        """Return the raw output that :class:`lab.observe.starvation.Waits` reads."""
+        """Return the samples as JSON lines, which :class:`lab.observe.starvation.Waits` reads."""
         with self._lock:
             return "".join(json.dumps(record, separators=(",", ":")) + "\n" for record in self._records)
 
     def find_recent_starvation(self) -> Starvation | None:
-        """Return the evidence that the node has been starved until now, if there is any."""
+        """Return the evidence that the node got too little CPU time in the last minute, or None."""
         with self._lock:
             waits = Waits.from_records(self._records, self._node.provider if self._node else "")
             silent_s = self._silent_s
@@ -106,7 +110,7 @@ class LoadLog:
         return waits.find(max(min(times), now_s - RECENT_S), now_s)
 
     def add_up_recent(self, seconds: float) -> SchedulerTimes:
-        """Return how long a local node has run and waited, from the samples that enclose the last seconds."""
+        """Return how long a local node ran on a CPU, and how long it waited for one, in about the last ``seconds``."""
         with self._lock:
             since_s = self.snapshots[-1]["wall"] - seconds
             records = [record for record in self._records if record["kind"] != "node"]

@@ -1,4 +1,4 @@
-"""Tell whether other work leaves this machine's CPUs to a measurement, and how long a run may wait for that."""
+"""Tell whether other programs use too much CPU for a measurement, and limit how long a run waits for them."""
 
 from __future__ import annotations
 
@@ -11,14 +11,17 @@ from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.other_work.contention import compute_allowance, compute_load
 
 BUDGET_S = 600.0
-"""The time that a run may lose to other work: in waiting, and in the windows that it has to measure again."""
+"""The seconds that a run may lose to other programs on this machine, by waiting and by repeating measurements."""
 QUIET_S = 5.0
-"""The machine is quiet once its load has been low enough, on average, for this long."""
+"""The seconds over which the CPU usage of other programs is averaged to decide whether a measurement can start."""
 POLL_S = 1.0
 
 
 class WaitBudget:
-    """The time that a run may still lose. If it ``is_shared``, forked processes that wait together pay once."""
+    """The time that a run may still lose because other programs keep this machine busy.
+
+    With ``is_shared``, forked processes use one budget, and a period in which several of them wait counts once.
+    """
 
     def __init__(self, seconds: float = BUDGET_S, *, is_shared: bool = False) -> None:
         self.total_s = seconds
@@ -32,14 +35,17 @@ class WaitBudget:
         return max(0.0, float(self._state[0]))
 
     def charge(self, since_s: float) -> None:
-        """Charge the time from a reading of the monotonic clock until now."""
+        """Deduct the time from ``since_s``, a value of ``time.monotonic()``, until now from the budget."""
         now_s = time.monotonic()
         self._state[0] -= max(0.0, now_s - max(since_s, self._state[1]))
         self._state[1] = now_s
 
 
 def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | None:
-    """Return the cores that other work has used lately, if they are too many. The lab's own commands do not count."""
+    """Return the cores that other programs used in about the last 5 seconds, or None if that is within the limit.
+
+    The lab's own commands do not count. The result is also None if the snapshots do not tell, as for a remote node.
+    """
     if not snapshots or "lab_s" not in snapshots[-1]:
         return None
     last = snapshots[-1]

@@ -1,1 +1,1 @@
-"""Declare the values of a stage, and lay them out in tables."""
+"""Declare the names and units of the values that a stage measures, and lay the values out in tables."""

@@ -46,16 +46,23 @@ from lab.observe.raw_lines import RawLine
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
 Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
-"""A record, a collection, a list of fixed words or of pods, or a value whose content is not checked."""
+"""The structure of a stage's values, against which `lab plan` checks the names in a claim before measuring.
+
+A mapping lists the valid attribute names. None stands for a value whose content is not checked.
+"""
 Keys: TypeAlias = Mapping[str, Sequence[str]]
-"""The names that an experiment gives to each kind of thing, such as its pods."""
+"""The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
 NONE = "none"
-"""The exported text of what is known to be empty. An empty cell is a missing value."""
+"""The text that is exported for an empty string or list, because an empty field stands for a missing value."""
 
 
 @dataclass(frozen=True, slots=True)
 class Each:
-    """A mapping whose keys are ``names`` of some ``kind``, or a list if that is empty. None allows any key."""
+    """Describes a collection that claims can read, such as ``pods``, whose members all have the structure ``item``.
+
+    ``kind`` is what its keys name, such as ``pod``; if that is empty, the collection is a list. ``names`` are the valid
+    keys, or None if any key is valid.
+    """
 
     item: Shape
     kind: str = ""
@@ -64,7 +71,7 @@ class Each:
 
 @dataclass(frozen=True, slots=True)
 class Choices:
-    """A list whose items are among the ``names`` of some ``kind``. A claim may compare them with no other text."""
+    """Describes a measured list whose items come from a fixed set of ``names``. A claim may use no other text."""
 
     kind: str
     names: Sequence[str]
@@ -72,15 +79,21 @@ class Choices:
 
 @dataclass(frozen=True, slots=True)
 class PodNames:
-    """The names of pods in lists that are nested to this ``depth``. A claim may compare them with no other text."""
+    """Describes a measured list of pod names, so that a claim which compares it with any other text is refused.
+
+    ``depth`` is 1 for a list of names, and 2 for a list of such lists.
+    """
 
     depth: int = 1
     has_containers: bool = False
-    """Whether a name continues with that of a container, as in ``web/proxy``. Any text may be compared with those."""
+    """Whether the items also name a container, as in ``web/proxy``. Claims may compare those with any text."""
 
 
 class RecordShape(dict[str, "Shape"]):
-    """The shape of a record. ``extras`` are the names that a claim does not get when it uses the whole record."""
+    """The names that claims can read from one kind of object, such as a pod, each with its own structure.
+
+    Those in ``extras`` can be read by name, but are left out when a claim compares or iterates over the whole object.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -89,11 +102,12 @@ class RecordShape(dict[str, "Shape"]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
+    """How `lab diff` compares a value between two results.
 
-    A cumulative counter grows with the time that a run took, so only whether it is zero counts. A setting, such as
-    ``cpu.weight``, is computed from the pod's spec, so it does not depend on the order of events. A response says
-    whether the API server has accepted a request. An aggregate is one value that rests on all repetitions.
+    ``is_sampled``: the value varies between runs, and a difference up to ``noise`` is never a change.
+    ``is_cumulative``: it is a counter that grows with time, so only whether it is zero counts. ``is_setting``: it is
+    computed from the pod's spec, like ``cpu.weight``, and does not depend on the order of events. ``is_response``: it
+    says whether the API server accepted a request. ``is_aggregate``: it is computed from all repetitions together.
     """
 
     is_compared: bool = True
@@ -106,23 +120,26 @@ class Rule:
 
 
 SECONDS = "_s"
-"""The end of the name by which claims read a time. A value in a container's log declares its unit in no other way."""
+"""The suffix that marks the name of a value as a time in seconds. Values from a container's log have no other unit."""
 EXACT = Rule()
 SETTING = Rule(is_setting=True)
 RESPONSE = Rule(is_setting=True, is_response=True)
 SAMPLED = Rule(is_sampled=True)
 NOT_COMPARED = Rule(is_compared=False)
-"""For what differs between any two runs, is not measured, or only summarises values that are compared."""
+"""Makes `lab diff` skip a value: one that always differs, is not measured, or only summarises other values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Value:
-    """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is its raw line.
+    """One measured value, as a row of `lab export`, `lab diff` or a table. ``value`` is None if it is missing.
 
-    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the ``step``,
-    the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
-    ``subject`` is the same in every step and container: for ``start: container app cpu.weight``, it is
-    ``cpu.weight (container)``. ``is_withheld`` means that it is missing because a starved node may have decided it.
+    ``pod`` is empty for the node, and ``source`` is the file and line of the raw output. ``name``, ``rule`` and
+    ``table_order`` are copied from the :class:`Field`. ``is_withheld`` means that the value is left out because
+    something other than the pod may have decided it, such as a node that was short of CPU time.
+
+    ``quantity`` is the full name, such as ``start: container app cpu.weight``. It consists of the ``step`` (``start``),
+    the ``owner`` (``container app``) and the ``label`` (``cpu.weight``). For a value in a mapping, the label ends with
+    its ``key``. ``subject`` is the name without a particular step or container: ``cpu.weight (container)``.
     """
 
     pod: str
@@ -143,20 +160,21 @@ class Value:
 
     @property
     def is_time(self) -> bool:
-        """Whether it is a time in seconds."""
+        """Whether the value is a time in seconds."""
         return self.unit == "s" or self.key.endswith(SECONDS)
 
     @property
     def quantity_in_step(self) -> str:
-        """The quantity without its step."""
+        """The name of the value without the step in which it was measured, such as ``container app cpu.weight``."""
         return _join_words(self.owner, self.label)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """Where the values of a record belong. Their quantities start with ``step`` and ``title``.
+    """The pod, repetition and step to which a group of measured values belongs.
 
-    ``kind`` is that of the innermost :class:`Collection` that has one, such as ``container``.
+    The names of the values in reports start with ``step`` and ``title``, as in ``start: container app``. ``kind`` is
+    what the innermost :class:`Collection` holds, such as ``container``.
     """
 
     pod: str = ""
@@ -170,28 +188,32 @@ TOP = Place()
 
 
 class Declaration(ABC, Generic[T]):
-    """A line of a record."""
+    """The base class of the entries of a :class:`Record`. Each declares one measured value or a group of them."""
 
     @abstractmethod
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add what claims can read."""
+        """Add the values of ``item`` to the dictionaries that claims read, under their names.
+
+        Those in ``extras`` can be read by name, but are left out when a claim compares or iterates over the object.
+        """
 
     @abstractmethod
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows."""
+        """Yield the values of ``item`` as rows for tables, `lab export` and `lab diff`."""
 
     @abstractmethod
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may use."""
+        """Return the names that claims may read, each with the structure of its value."""
 
 
 # Compared by identity, so that a stage is hashable.
 @dataclass(frozen=True, eq=False)
 class Record(Generic[T]):
-    """The values of one kind of object.
+    """Declares the measured values of one kind of object, such as a pod or a container.
 
-    Add new values to ``extras``, which claims read by name. ``listed`` also decides what a claim gets when it counts,
-    compares or iterates over the record. ``locate`` returns the place of an object from that of its parent and its key.
+    Claims can read all of them by name, but get only the ``listed`` ones when they count, compare or iterate over the
+    object. So add new values to ``extras``, which changes no existing claim. ``locate`` returns the pod, step or title
+    for the object's rows; it gets those of the parent, the object's key and the object.
     """
 
     listed: Sequence[Declaration[T]]
@@ -199,21 +221,21 @@ class Record(Generic[T]):
     locate: Callable[[Place, Any, T], Place] = lambda place, key, item: place
 
     def build_view(self, item: T) -> dict[str, Any]:
-        """Return what claims can read."""
+        """Return the values of ``item`` under the names by which claims read them, such as ``{"peak_mib": 180}``."""
         listed: dict[str, Any] = {}
         extras: dict[str, Any] = {}
         self.add_to_view(item, listed, extras)
         return Extended(listed, extras) if extras else listed
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add what claims can read to the view of another record."""
+        """Add the values of ``item`` to the dictionaries that claims read, which may belong to an enclosing record."""
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
         for declaration in self.extras:
             declaration.add_to_view(item, extras, extras)
 
     def list_values(self, item: T, place: Place = TOP, key: Any = "") -> list[Value]:
-        """Return a row for every value."""
+        """Return every value of ``item`` as a row for tables, `lab export` and `lab diff`."""
         place = self.locate(place, key, item)
         values: list[Value] = []
         for declaration in (*self.listed, *self.extras):
@@ -221,14 +243,14 @@ class Record(Generic[T]):
         return values
 
     def list_table_values(self, item: T) -> list[Value]:
-        """Return the rows that have a ``table_order``, in that order."""
+        """Return the values of ``item`` that a stage's table shows: those with a ``table_order``, sorted by it."""
         values = self.select(lambda field: bool(field.table_order)).list_values(item)
         return sorted(values, key=lambda value: value.table_order)
 
     def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
-        """Return the record with only some fields, whose rows are quicker to list.
+        """Return a copy of the record with only the fields that ``is_wanted`` accepts, which is quicker to evaluate.
 
-        ``with_keyed`` keeps those whose names depend on the experiment or the node.
+        ``with_keyed`` also keeps every :class:`FieldPerKey`, whose names depend on the experiment or the node.
         """
 
         def reduce(declaration: Any) -> Any:
@@ -248,7 +270,7 @@ class Record(Generic[T]):
         return Record(kept, locate=self.locate)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may use."""
+        """Return the names that claims may read from such an object, each with the structure of its value."""
         shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
             part = declaration.describe(keys)
@@ -261,10 +283,11 @@ class Record(Generic[T]):
 
 @dataclass(frozen=True)
 class Field(Declaration[T]):
-    """A value. Claims read it as ``name``; without a name it is only exported.
+    """Declares one measured value. Claims read it as ``name``; if that is empty, only reports and exports have it.
 
-    ``read`` returns None if it is missing. A list is exported as one text, and a mapping as a row per key. ``source``
-    returns its ``file:line``, unless ``read`` returns :class:`Sourced` values.
+    ``read`` takes it from the parsed object, and returns None if it is missing. A list is exported as one text, and a
+    mapping as a row per key. ``source`` returns the ``file:line`` of the raw output, unless ``read`` returns
+    :class:`Sourced` values, which carry their own.
     """
 
     name: str
@@ -272,29 +295,32 @@ class Field(Declaration[T]):
     source: Callable[[T], RawLine] = lambda item: ""
     _: KW_ONLY
     quantity: str | Callable[[T], str] | None = None
-    """Its name in reports, after the title of the record; by default ``name``. A function also replaces the title."""
+    """The name of the value in reports; by default ``name``.
+
+    A string follows the title of the object, such as ``container app``. A function returns the whole name.
+    """
     unit: str = ""
     rule: Rule = EXACT
     convert: Callable[[Any], tuple[Scalar, str]] | None = None
     """Returns the number and the unit for reports, if these differ from what claims read."""
     applies: Callable[[T], bool] = lambda item: True
-    """Whether the object has such a value at all. If not, there is no row."""
+    """Returns whether the object has such a value at all. If not, reports and exports have no row for it."""
     table_order: int = 0
-    """If positive, the stage's table of pod values shows it, after those with a lower number."""
+    """The position of the value in the stage's table of pod values, lowest first. With 0, the table omits it."""
     shape: Callable[[Keys], Shape] = lambda keys: None
     view: Callable[[T], Any] | None = None
-    """Returns what claims read, if they treat a masked or cut value differently than reports do."""
+    """Replaces ``read`` for claims, if they must treat a masked or truncated text differently than reports do."""
     why_unknown: Callable[[T], UnknownPart | None] = lambda item: None
-    """Returns why the value is not the pod's own, as on a starved node. It is then missing, for that reason."""
+    """Returns a reason to treat the value as missing, such as a node that was short of CPU time, or None."""
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value without its sources."""
+        """Add the value to ``listed``, the dictionary that claims read, unless the field has no name."""
         if self.name:
             read = self.view or self.read
             listed[self.name] = self.why_unknown(item) or _strip_sources(read(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows. A missing value has no source."""
+        """Yield the value as a row for reports and exports, or a row per key if it is a mapping."""
         if not self.applies(item):
             return
         is_unknown = self.why_unknown(item) is not None
@@ -330,7 +356,7 @@ class Field(Declaration[T]):
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return its name."""
+        """Return the name by which claims read the value, with its structure. Without a name, the result is empty."""
         return {self.name: self.shape(keys)} if self.name else {}
 
     def _convert_for_reports(self, value: Any) -> tuple[Scalar, str]:
@@ -339,7 +365,7 @@ class Field(Declaration[T]):
         return _to_scalar(value), self.unit
 
     def _name_quantity(self, item: T, place: Place) -> tuple[str, str]:
-        """Return the owner, and the name of the value within it."""
+        """Return the two parts of the value's name in reports, such as ``("container app", "cpu.weight")``."""
         if callable(self.quantity):
             return "", self.quantity(item)
         return place.title, self.name if self.quantity is None else self.quantity
@@ -347,36 +373,43 @@ class Field(Declaration[T]):
 
 @dataclass(frozen=True)
 class FieldPerKey(Declaration[T]):
-    """Values whose names depend on the experiment or the node. ``kind`` selects the names that claims may use."""
+    """Declares values whose names depend on the experiment or the node, such as additional cgroup files.
+
+    ``list_names`` returns the names that an object has, and ``declare`` the field for one of them. Claims may use the
+    names that the experiment has for ``kind``, such as ``file``.
+    """
 
     kind: str
     list_names: Callable[[T], Iterable[str]]
     declare: Callable[[str], Field[T]]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values that the object has."""
+        """Add a value for each name that ``item`` has to the dictionary that claims read."""
         for name in self.list_names(item):
             self.declare(name).add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows of the values that the object has."""
+        """Yield the rows for reports and exports, for each name that ``item`` has."""
         for name in self.list_names(item):
             yield from self.declare(name).iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names of its kind."""
+        """Return the names that claims may read: those that ``keys`` lists for this ``kind``."""
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
 @dataclass(frozen=True)
 class Include(Declaration[T]):
-    """The values of another record, as if they were declared here. All are missing if ``select`` returns None."""
+    """Declares the values of another record as part of this one, without a name in between.
+
+    ``select`` returns the object to read them from. If it returns None, they are all missing.
+    """
 
     record: Record[Any]
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of the other record."""
+        """Add the values of the included record to the dictionaries that claims read, as None if they are missing."""
         part = self.select(item)
         if part is not None:
             self.record.add_to_view(part, listed, extras)
@@ -385,43 +418,44 @@ class Include(Declaration[T]):
         extras |= dict.fromkeys(_list_names(self.record.extras))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows of the other record."""
+        """Yield the values of the included record as rows for reports and exports."""
         part = self.select(item)
         if part is not None:
             yield from self.record.list_values(part, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names of the other record."""
+        """Return the names that claims may read from the included record."""
         return self.record.describe(keys)
 
 
 @dataclass(frozen=True)
 class Nested(Declaration[T]):
-    """Another record under a name."""
+    """Declares the values of another record under a name, such as ``pod`` in ``pods['web'].pod.cpu_weight``."""
 
     name: str
     record: Record[Any]
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the view of the other record."""
+        """Add the values of the nested record, under ``name``, to the dictionary that claims read."""
         listed[self.name] = self.record.build_view(self.select(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows of the other record."""
+        """Yield the values of the nested record as rows for reports and exports."""
         yield from self.record.list_values(self.select(item), place, self.name)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return its name."""
+        """Return ``name``, mapped to the names that claims may read from the nested record."""
         return {self.name: self.record.describe(keys)}
 
 
 @dataclass(frozen=True)
 class Collection(Declaration[T]):
-    """Records by key, such as the pods by name. Without a ``name`` they are only exported.
+    """Declares the same values for each of several objects, such as all pods by name.
 
-    ``kind`` is what the keys name; without one, claims get a list. ``unlisted`` has members that claims read by key,
-    but do not get when they iterate.
+    ``select`` returns the objects by key. ``kind`` is what the keys name, such as ``pod``; if it is empty, claims get a
+    list. Without a ``name``, claims cannot read the collection. ``unlisted`` has further members that claims can read
+    by key, but do not get when they iterate.
     """
 
     name: str
@@ -431,7 +465,7 @@ class Collection(Declaration[T]):
     unlisted: Collection[T] | None = None
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the view of every member."""
+        """Add the values of all members, under ``name``, to the dictionary that claims read."""
         if not self.name:
             return
         members = self._build_views(item)
@@ -440,7 +474,7 @@ class Collection(Declaration[T]):
         listed[self.name] = members if self.kind else list(members.values())
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows of every member."""
+        """Yield the values of all members as rows for reports and exports."""
         place = replace(place, kind=self.kind or place.kind)
         for key, member in self.select(item).items():
             yield from self.record.list_values(member, place, key)
@@ -448,7 +482,7 @@ class Collection(Declaration[T]):
             yield from self.unlisted.iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return its name."""
+        """Return ``name``, mapped to the valid keys and the structure of a member. Without a name, return nothing."""
         if not self.name:
             return {}
         member = self.record.describe(keys)
@@ -461,41 +495,44 @@ class Collection(Declaration[T]):
 
 @dataclass(frozen=True)
 class Alias(Declaration[T]):
-    """Another way for claims to read values that have their rows elsewhere."""
+    """Declares a value that only claims read. Reports and exports omit it, as they have it in another form."""
 
     declaration: Field[T] | Nested[T]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value."""
+        """Add the value to the dictionary that claims read."""
         self.declaration.add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield nothing."""
+        """Yield nothing, because an alias has no rows in reports and exports."""
         yield from ()
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return its name."""
+        """Return the name by which claims read the alias, with the structure of its value."""
         return self.declaration.describe(keys)
 
 
 def locate_pod(place: Place, name: str, item: object) -> Place:
-    """Return the place of a record whose key is the name of a pod."""
+    """Return ``place`` with the pod set to ``name``. Use it as ``Record.locate`` for objects keyed by pod name."""
     return replace(place, pod=name)
 
 
 def locate_repetition(place: Place, number: int, item: object) -> Place:
-    """Return the place of a record whose key is the number of a repetition."""
+    """Return ``place`` with the repetition set. Use it as ``Record.locate`` for objects keyed by repetition."""
     return replace(place, repetition=number)
 
 
 def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Place:
-    """Return the place of a record whose key is the number of a repetition and the name of a pod."""
+    """Return ``place`` with the repetition and pod set. Use it as ``Record.locate`` for keys like ``(1, "web")``."""
     repetition, pod = key
     return replace(place, repetition=repetition, pod=pod)
 
 
 def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
-    """Return a ``locate`` function that formats the key as the title, as in ``volume {}``."""
+    """Return a function for ``Record.locate`` that starts the names of an object's values with its key.
+
+    With the template ``volume {}``, the ``size_mib`` of the volume ``cache`` is called ``volume cache size_mib``.
+    """
     return lambda place, key, item: replace(place, title=template.format(key))
 
 

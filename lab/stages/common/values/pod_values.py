@@ -29,7 +29,7 @@ from lab.stages.common.values.declarations import (
 
 MEMORY_USAGE = Rule(is_sampled=True, noise=8 * MIB)
 OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
-"""It follows ``oom_score_adj``, plus a few points for the memory that the process uses."""
+"""How `lab diff` compares ``oom_score``: it follows ``oom_score_adj``, plus a few points for the memory in use."""
 COUNTER = Rule(is_sampled=True, is_cumulative=True)
 
 
@@ -50,7 +50,7 @@ def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
 
 
 def name_file(file: str) -> str:
-    """Return the name of a cgroup file in claims."""
+    """Return the name by which claims read a cgroup file, such as ``cpu_weight`` for ``cpu.weight``."""
     return file.replace(".", "_")
 
 
@@ -71,7 +71,7 @@ def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
 
 
 def _choose_rule(file: str) -> Rule:
-    """Tell the settings of a cgroup from its counters, by the kernel's conventions for their names."""
+    """Return how `lab diff` compares a cgroup file, judging by its name: ``cpu_stat`` is a counter, for example."""
     words = set(file.split("_"))
     if words & {"pressure", "procs", "threads", "numa"}:
         return NOT_COMPARED
@@ -111,7 +111,7 @@ def _select_containers(pod: ObservedPod) -> dict[str, ObservedContainer]:
 
 
 def _name_process_value(container: ObservedContainer, name: str) -> str:
-    """Return the quantity of a value of its processes, which has no title in a pod's only container."""
+    """Return the name in reports of a value such as ``oom_score``. It names the container only if there are several."""
     return name if container.is_alone else f"{container.title} {name}"
 
 

@@ -10,18 +10,22 @@ from typing import Any, Literal
 Labels = Mapping[str, str]
 """Display labels by pod name, in display order."""
 Columns = Sequence[tuple[str, Any]]
-"""The label and the observation of every cell in a figure."""
+"""The data of a chart: a label and the parsed results for each Kubernetes version or feature gate setting."""
 Tone = Literal["good", "bad", "bad-if-changed", ""]
-"""How reports highlight a value. ``bad-if-changed`` is bad only if a version without that tone has another value."""
-Section = Literal["main", "explanation", "details", "diagnostics"]
-"""Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement.
+"""How reports highlight a value in a table.
 
-An explanation follows the main tables in the summary and on the page. The terminal and the plots leave it out.
+``bad-if-changed`` is shown as bad only if another Kubernetes version has a different value without this mark.
+"""
+Section = Literal["main", "explanation", "details", "diagnostics"]
+"""The part of a report in which a table appears.
+
+``details`` support the result, and ``diagnostics`` describe the conditions of the measurement. An ``explanation``
+follows the ``main`` tables in the summary and on the HTML page; the terminal and the plots leave it out.
 """
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
-"""The units of published numbers, which are written without them."""
+"""Matches the unit at the end of a table entry. It is removed for comparison with the article's bare numbers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,7 +45,11 @@ class Measurement:
 
 @dataclass(frozen=True, slots=True)
 class TableSubject:
-    """The declared value that an entry shows. ``pod`` is empty for the node. ``template`` formats a number of it."""
+    """Identifies the measured value that a table entry shows, so that a report can add the article's figure for it.
+
+    ``quantity`` is its name, such as ``CPU received``. ``pod`` is empty for a value of the node. ``template`` is the
+    format string for its numbers.
+    """
 
     pod: str
     quantity: str
@@ -50,10 +58,11 @@ class TableSubject:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
+    """One formatted value of a table. ``column`` is empty if the table has a single value per row and version.
 
-    Reports omit a row or a column in which every entry ``is_default``, such as ``memory.min`` of 0.
-    A stage names the ``subject``, and a report adds what the article has ``published`` about it.
+    Reports omit a row or column in which every entry has ``is_default`` set, such as a ``memory.min`` of 0. The stage
+    sets ``subject`` to identify the value. A report then fills ``published`` with the figures that the article about
+    the bug gives for it.
     """
 
     row: tuple[str, ...]
@@ -75,7 +84,7 @@ class Entry:
         tone: Tone = "",
         subject: TableSubject | None = None,
     ) -> Entry:
-        """Return the entry of a measurement, which is None if it is missing."""
+        """Return a table entry for a measured number. If ``measurement`` is None, the entry says ``unknown``."""
         if measurement is None:
             return cls(row, UNKNOWN, column, subject=subject)
         text = measurement.format([measurement.value])
@@ -87,7 +96,7 @@ class Entry:
         return self.text != UNKNOWN
 
     def format_published(self) -> str:
-        """Format the published texts and the range of the published numbers; empty if there are none."""
+        """Return the article's figures for this value as text, with numbers as a range, or an empty string."""
         texts = [point for point in self.published if isinstance(point, str)]
         numbers = [point for point in self.published if not isinstance(point, str)]
         if numbers and self.subject:
@@ -95,7 +104,7 @@ class Entry:
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
-        """Format what was published, unless it is the entry's value."""
+        """Return the article's figures for this value as text, or an empty string if they equal the measured one."""
         published = self.format_published()
         value = _UNIT.sub("", self.text)
         return "" if published == value else published
@@ -111,9 +120,10 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """One version's share of a table. ``index`` has the headers of the entries' ``row``.
+    """The entries that one Kubernetes version contributes to a table. Reports merge those of all versions.
 
-    Versions that differ get a column each, or a row each if the table ``has_versions_in_rows``.
+    ``index`` has the headers of the leading columns, which each entry's ``row`` fills, such as ``("Pod",)``. Versions
+    that differ get a column each, or a row each with ``has_versions_in_rows``.
     """
 
     index: tuple[str, ...]
@@ -124,12 +134,12 @@ class Table:
 
     @property
     def has_times(self) -> bool:
-        """Whether it shows a time, which shared cores can change."""
+        """Whether the table shows a duration. Durations can change when nodes share CPU cores."""
         return any(entry.is_time and not entry.is_default for entry in self.entries)
 
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:
-        """Return a table of diagnostics with a row per key."""
+        """Return a table about the conditions of a measurement, with a row for each key of ``texts``."""
         entries = [Entry((name,), text) for name, text in texts.items()]
         return cls(("Diagnostic",), entries, section="diagnostics")
 
@@ -142,7 +152,7 @@ def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]
 
 
 def format_known(value: object) -> str:
-    """Format a value that is None if it was not measured."""
+    """Return a value as text for a table, or ``unknown`` if it is None."""
     if value is None:
         return UNKNOWN
     if isinstance(value, float):
@@ -151,7 +161,10 @@ def format_known(value: object) -> str:
 
 
 def format_range(samples: Sequence[float | None], template: str = "{:.1f}") -> str:
-    """Format the lowest and the highest of the known samples, or one value if they look the same."""
+    """Return the range of the samples that are not None, such as ``1.5-2.0``, or ``unknown`` if there are none.
+
+    If both ends look the same, only one number is returned.
+    """
     known = [value for value in samples if value is not None]
     if not known:
         return UNKNOWN
