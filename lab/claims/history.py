@@ -142,9 +142,9 @@ def is_shallow(folder: Path) -> bool:
     return _read_git(folder, "rev-parse", "--is-shallow-repository").strip() == "true"
 
 
-def is_in_commit(folder: Path, commit: str, file: Path) -> bool:
+def is_in_commit(folder: Path, commit: str, content: bytes) -> bool:
     """Return whether a commit of the folder's repository has a file with this content, under any name."""
-    blob = _read_git(folder, "hash-object", "--", str(file.resolve())).strip()
+    blob = (_run_git(folder, "hash-object", "--stdin", stdin=content) or "").strip()
     if not blob:
         return False
     return blob in _read_git(folder, "ls-tree", "-r", "--full-tree", commit)
@@ -155,11 +155,11 @@ def _read_git(folder: Path, *arguments: str) -> str:
     return _run_git(folder, *arguments) or ""
 
 
-def _run_git(folder: Path, *arguments: str) -> str | None:
+def _run_git(folder: Path, *arguments: str, stdin: bytes = b"") -> str | None:
     """Return git's standard output, or None if git fails or is not installed."""
     argv = ["git", "--no-optional-locks", "--literal-pathspecs", *arguments]
     try:
-        process = subprocess.run(argv, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        process = subprocess.run(argv, cwd=folder, input=stdin, capture_output=True, check=False)
     except FileNotFoundError:
         return None
     return os.fsdecode(process.stdout) if process.returncode == 0 else None

@@ -77,8 +77,8 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     # arrived together with the attempt, as in a copy or a squash merge.
     folder = file.path.parent
     first = revisions[-1]
-    stamp_file = attempt.path / "stamp.json"
-    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, stamp_file):
+    stamp = attempt.read_bytes("stamp.json")
+    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, stamp):
         return PriorClaims(first.select_digests(attempt.stage), assumed=True)
     return _UNDETERMINED
 

@@ -149,8 +149,7 @@ def test_a_file_is_found_in_a_commit_by_its_content(repository):
     repository.commit(claim_text(), 100)
     repository.commit("{}", 200, file="results/stamp.json")
     folder = repository.folder / "experiment"
-    (folder / "copy.json").write_text("{}")
 
-    assert claim_history.is_in_commit(folder, "HEAD", folder / "copy.json")
-    assert not claim_history.is_in_commit(folder, "HEAD^", folder / "copy.json")
-    assert not claim_history.is_in_commit(folder, "HEAD", folder / "missing.json")
+    assert claim_history.is_in_commit(folder, "HEAD", b"{}")
+    assert not claim_history.is_in_commit(folder, "HEAD^", b"{}")
+    assert not claim_history.is_in_commit(folder, "HEAD", b"[]")
