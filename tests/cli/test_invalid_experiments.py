@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import tempfile
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from tests.cli.conftest import CLAIM, POD
 from tests.cli.run.test_command import RUN
 from tests.conftest import ROOT
 from tests.helpers.selection import scale_examples
+from tests.helpers.stored_files import copy_unpacked
 
 RELEASED = ROOT / "tests/released"
 PLAN = ["plan", "--versions", "v1.37.1", "--provider", "local"]
@@ -27,7 +27,7 @@ PIPE = None
 @pytest.fixture
 def folder(tmp_path, monkeypatch) -> Path:
     """The working directory: an experiment with steps and results of two versions."""
-    folder = Path(shutil.copytree(RELEASED / "0.2.0-a", tmp_path / "experiment"))
+    folder = copy_unpacked(RELEASED / "0.2.0-a", tmp_path / "experiment")
     monkeypatch.chdir(folder)
     return folder
 
@@ -191,7 +191,7 @@ WORDS = ["typo", '"typo"', "", "[]", "{}", "-1", "1e999", "null", "true", '"128M
 @given(name=st.sampled_from(["0.2.0-a", "0.2.0-c", "0.2.0-c-plain"]), random=st.randoms(use_true_random=True))
 def test_randomly_damaged_files_never_keep_the_results_closed(tmp_path, capfd, name, random):
     with tempfile.TemporaryDirectory(dir=tmp_path) as parent:
-        folder = Path(shutil.copytree(RELEASED / name, Path(parent, "experiment")))
+        folder = copy_unpacked(RELEASED / name, Path(parent, "experiment"))
         path = random.choice([folder / "CLAIM.md", *sorted(folder.glob("manifests/*"))])
         words = path.read_text().split(" ")
         for _ in range(random.randint(1, 2)):

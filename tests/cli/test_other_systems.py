@@ -3,7 +3,6 @@
 import json
 import ntpath
 import os
-import shutil
 from functools import partial
 from types import SimpleNamespace
 
@@ -13,6 +12,7 @@ from lab.tools.scan import formats
 from tests.cli.conftest import POD
 from tests.conftest import ROOT
 from tests.helpers.platforms import run_lab
+from tests.helpers.stored_files import copy_unpacked
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ def test_a_new_experiment_has_the_same_bytes_everywhere(windows, tmp_path):
 
 @pytest.mark.exhaustive
 def test_results_are_read_with_crlf_in_the_experiment(windows, tmp_path):
-    shutil.copytree(ROOT / "tests/released/0.1.0-b", tmp_path, dirs_exist_ok=True)
+    copy_unpacked(ROOT / "tests/released/0.1.0-b", tmp_path)
     (tmp_path / "results/notes.md").write_text("あ ≥ 1\n", encoding="utf-8")
     run_lab("linux", "summary", cwd=tmp_path)
     expected = (tmp_path / "results/summary.md").read_bytes()

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 import re
 import shutil
-from pathlib import Path
 
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM
 from tests.cli.run.test_command import DISPROVED, RUN
 from tests.conftest import ROOT
+from tests.helpers.stored_files import copy_unpacked
 
 
 def test_check_detects_a_stale_summary(experiment, node):
@@ -111,7 +111,7 @@ def test_the_summary_writes_the_chart_that_it_shows(tmp_path):
 
 
 def test_the_chart_is_drawn_again_only_for_other_results_or_labels(tmp_path, monkeypatch):
-    folder = Path(shutil.copytree(ROOT / "tests/released/0.1.0-b", tmp_path / "experiment"))
+    folder = copy_unpacked(ROOT / "tests/released/0.1.0-b", tmp_path / "experiment")
     drawn = []
     monkeypatch.setattr("lab.report.pictures.render_file", lambda *args: drawn.append(args[1]) or b"<svg/>")
 

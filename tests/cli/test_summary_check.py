@@ -13,6 +13,7 @@ from lab.report.summary import check as summary_check
 from lab.report.summary import markdown as summary
 from lab.results.store import Store
 from tests.conftest import ROOT
+from tests.helpers.stored_files import copy_unpacked
 
 RELEASED = ROOT / "tests/released"
 FOLDERS = {
@@ -48,7 +49,7 @@ FOLDERS = {
 
 
 def copy_experiment(name: str, tmp_path: Path) -> Path:
-    return Path(shutil.copytree(RELEASED / name, tmp_path / "experiment"))
+    return copy_unpacked(RELEASED / name, tmp_path / "experiment")
 
 
 def check(folder: Path) -> int:

@@ -28,7 +28,7 @@ from tests.helpers.captures import EXPERIMENT, ROOT
 from tests.helpers.pod_strategies import pods
 from tests.helpers.raw import read_raw
 from tests.helpers.selection import scale_examples
-from tests.helpers.stored_files import find_files
+from tests.helpers.stored_files import copy_unpacked, find_files
 
 PAIRS = [("ctl-burstable", "emp-burstable"), ("ctl-guaranteed", "emp-guaranteed"), ("cpu-ctl", "cpu-emp")]
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
@@ -303,8 +303,7 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
         assert yaml.safe_load(read_experiment(Path(folder)).render("drawn")) == expected
 
 
-STORED = find_files(ROOT, "experiments/*/results/_reference/*/*/*/stamp.json")
-STORED += find_files(ROOT, "results/_reference/*/*/*/stamp.json")
+MEASURED = [ROOT, *(path.parents[1] for path in find_files(ROOT, "experiments/*/results/_reference"))]
 
 
 def _has_retired_rows(attempt):
@@ -313,14 +312,15 @@ def _has_retired_rows(attempt):
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize("folder", sorted({path.parents[5] for path in STORED}), ids=lambda folder: folder.name)
-def test_stored_results_have_the_current_stamps(folder):
+@pytest.mark.parametrize("folder", MEASURED, ids=lambda folder: folder.name)
+def test_stored_results_have_the_current_stamps(folder, tmp_path):
     """The bundled ones must share a table with new attempts. Others may be results of earlier releases."""
     experiment = read_experiment(folder)
-    newest = {path.parents[1]: path for path in STORED if path.parents[5] == folder}
+    results = (folder if folder == ROOT else copy_unpacked(folder, tmp_path)) / "results/_reference"
+    newest = {path.parents[1]: path for path in find_files(results, "*/*/*/stamp.json")}
     for path in newest.values():
         stored = json.loads(path.read_text())
-        run_folder = folder / "results/_reference/_runs" / stored["run"]
+        run_folder = results / "_runs" / stored["run"]
         run_file = next(run_folder.glob("*.json"))
         options = json.loads(run_file.read_text())["options"]
         effective = experiment

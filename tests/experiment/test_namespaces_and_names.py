@@ -1,7 +1,5 @@
 """What an experiment's Namespaces mean for its pods, and which names a user may choose."""
 
-import shutil
-
 import pytest
 
 from lab.claims.language import Claim
@@ -13,6 +11,7 @@ from lab.runner import claim_check
 from lab.stages import by_name, written
 from lab.stages.common.contract import Setup
 from tests.conftest import ROOT
+from tests.helpers.stored_files import copy_unpacked
 from tests.stages.requests.scenarios import UPSTREAM, Scenario
 
 SHOP = "{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {pod-security.kubernetes.io/%s: baseline}}}"
@@ -42,7 +41,7 @@ def test_pod_security_judges_the_pods_that_name_a_namespace_with_a_level(tmp_pat
     ("edit", "inputs"), [("", ()), ("# A comment.\n", ()), ("      priority: 0\n", ("manifest/agent",))]
 )
 def test_an_attempt_without_tolerations_and_pod_security_is_of_its_release(tmp_path, edit, inputs):
-    folder = shutil.copytree(ROOT / "tests/released/0.16.2", tmp_path / "experiment")
+    folder = copy_unpacked(ROOT / "tests/released/0.16.2", tmp_path / "experiment")
     with (folder / "manifests/shop.yaml").open("a") as manifests:
         manifests.write(edit)
     experiment = read_experiment(folder)
@@ -51,7 +50,12 @@ def test_an_attempt_without_tolerations_and_pod_security_is_of_its_release(tmp_p
     difference = compare_with_today(attempt, identify(attempt, experiment), experiment)
 
     assert difference.inputs == inputs
-    assert {*difference.inputs, *difference.release} == {"manifest/agent", "manifest/web"}
+    assert {*difference.inputs, *difference.release} == {
+        "manifest/agent",
+        "manifest/web",
+        "behaviour/security",
+        "behaviour/tolerations",
+    }
 
 
 def test_a_pod_may_have_the_name_of_a_helper_that_its_stage_does_not_run(tmp_path):
@@ -78,7 +82,8 @@ def test_another_object_with_such_a_name_is_known_by_its_kind(tmp_path):
 
 def test_a_policy_that_is_left_out_names_the_stage(tmp_path):
     limits = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: few, namespace: shop}, spec: {hard: {pods: 1}}}"
-    experiment = Scenario(manifests={"web.yaml": POD % "web, namespace: batch", "few.yaml": limits}).load(tmp_path)
+    manifests = {"web.yaml": POD % "web, namespace: batch", "db.yaml": POD % "db, namespace: shop", "few.yaml": limits}
+    experiment = Scenario(cases='stages.kernel = { pods = ["web"] }', manifests=manifests).load(tmp_path)
 
     (line,) = written.list_substitutions(by_name["kernel"], experiment)
 

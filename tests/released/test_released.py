@@ -8,7 +8,6 @@ written as users write them: plain manifests with labels and variables, unusual 
 from __future__ import annotations
 
 import json
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -26,7 +25,7 @@ from lab.results.reading import Reading, read_all
 from lab.results.store import Store
 from lab.stages import by_name
 from tests.helpers.raw import decide
-from tests.helpers.stored_files import find_files
+from tests.helpers.stored_files import copy_unpacked, find_files
 
 RELEASES = sorted(path.parent for path in find_files(Path(__file__).parent, "*/views.json"))
 NEWEST = max((folder.name for folder in RELEASES), key=lambda name: Version.parse(f"v{name.partition('-')[0]}"))
@@ -36,7 +35,7 @@ FIRST_OF_EACH_FORMAT = ("0.1.0-a", "0.1.0-b", "0.2.0-a", "0.2.0-c")
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
 def folder(request, tmp_path) -> Path:
     """A copy outside git."""
-    return Path(shutil.copytree(request.param, tmp_path / "experiment"))
+    return copy_unpacked(request.param, tmp_path / "experiment")
 
 
 def readings(folder: Path) -> dict[str, Reading]:
@@ -113,7 +112,7 @@ def test_a_claim_reads_the_status_that_an_earlier_release_stored():
 
 
 def test_pods_that_ran_without_a_token_are_of_an_earlier_release_and_not_edited(tmp_path):
-    folder = Path(shutil.copytree(Path(__file__).parent / "0.4.0", tmp_path / "experiment"))
+    folder = copy_unpacked(Path(__file__).parent / "0.4.0", tmp_path / "experiment")
     with (folder / "manifests/cases.toml").open("a") as cases:
         cases.write("# A comment changes no pod.\n")
     experiment = read_experiment(folder)

@@ -13,6 +13,7 @@ from lab.core.model import EXIT_RESULTS
 from lab.nodes.host import compute_sha256
 from lab.results.store import Store
 from tests.conftest import ROOT
+from tests.helpers.stored_files import copy_unpacked
 
 RELEASED = ROOT / "tests/released"
 CLAIMS = (RELEASED / "0.2.0-a/CLAIM.md").read_text()
@@ -24,7 +25,7 @@ AFTER = 4_000_000_000
 @pytest.fixture
 def legacy(repository, monkeypatch):
     """Format 2 attempts in the current folder, a repository without commits."""
-    shutil.copytree(RELEASED / "0.2.0-a", repository.folder, dirs_exist_ok=True)
+    copy_unpacked(RELEASED / "0.2.0-a", repository.folder)
     monkeypatch.chdir(repository.folder)
     return repository
 
@@ -157,7 +158,7 @@ def test_a_damaged_sidecar_is_reported(legacy, summarize, capfd, text):
     ],
 )
 def test_stored_verdicts_are_evidence_unless_their_claims_were_late(tmp_path, summarize, reason, expected):
-    folder = shutil.copytree(RELEASED / "0.1.0-a", tmp_path / "copy")
+    folder = copy_unpacked(RELEASED / "0.1.0-a", tmp_path / "copy")
     for attempt in Store(folder / "results").attempts():
         judgements = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
         rewrite(

@@ -14,6 +14,7 @@ from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.reads import list_reads
 from lab.cli.main import main
+from lab.results import archive
 from lab.results.migration import find_prior_claims
 from lab.results.reference import is_in_folder, read_shipped_runs
 from lab.results.store import Attempt, Store
@@ -106,6 +107,8 @@ def list_tracked(pattern: str) -> set[Path]:
 def test_the_list_of_shipped_runs_is_complete():
     stamps = list_tracked("results/*/stamp.json") | list_tracked("experiments/*/stamp.json")
     runs = {json.loads(stamp.read_text())["run"] for stamp in stamps if is_in_folder(stamp.parent)}
+    for path in find_files(ROOT, f"experiments/*/results/_reference/{archive.NAME}"):
+        runs |= {attempt.run_id for attempt in Store(path.parent).attempts()}
     missing = sorted(runs - read_shipped_runs())
     assert bundled_results.LAST_RUN in runs
     assert not missing, f"add to lab/results/shipped_runs.txt: {' '.join(missing)}"
@@ -132,7 +135,7 @@ def test_every_bundled_attempt_itself_proves_that_its_claims_are_older(bundled):
         assert all(released[digest].timestamp() < attempt.started_unix for digest in digests), attempt.place
 
 
-STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/_reference/*/steps"))]
+STEPS = [folder for folder in EXPERIMENTS if "stage: steps" in (folder / "CLAIM.md").read_text()]
 
 
 @pytest.mark.matrix("grace-period")

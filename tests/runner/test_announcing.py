@@ -75,6 +75,6 @@ def test_results_from_a_worker_are_given_when_they_arrive(announcing, capfd, tmp
     capfd.readouterr()
     task = Mock(status="finished", result=lambda: (dask_workers._pack(tmp_path / "worker", "."), ""))
 
-    dask_workers._receive_results(task, OLD, measured, announcing)
+    dask_workers._receive_results(task, OLD, measured, announcing, on_failure=pytest.fail)
 
     assert read_lines(capfd)[-1] == AFFECTED

@@ -8,15 +8,19 @@ from lab.results.store import Store
 from lab.rules.cgroups import compute_cpu_max
 from lab.stages import kernel
 from tests.helpers.captures import ROOT, edit_json, edit_text
-from tests.helpers.raw import ABSENT, edit_pod, read_raw
+from tests.helpers.raw import ABSENT, edit_pod
+from tests.helpers.stored_files import find_files, read_stored_raw
 from tests.runner.test_surroundings import read_capture
 
-RESULTS = sorted({path.parents[2] for path in ROOT.glob("experiments/*/results/_reference/*/kernel")})
+RESULTS = [
+    path.with_name("results")
+    for path in find_files(ROOT, "experiments/*/CLAIM.md")
+    if "stage: kernel" in path.read_text()
+]
 
 
 def load_exclusive(**settings):
-    folder = max(ROOT.glob("experiments/exclusive-cpus/results/_reference/upstream-v1.37.1/kernel/*/raw"))
-    raw = read_raw(folder)
+    raw = read_stored_raw(ROOT / "experiments/exclusive-cpus", "v1.37.1", "kernel")
     edit_json(raw, "configz.json", lambda data: data["kubeletconfig"].update(settings))
     return raw
 

@@ -25,6 +25,7 @@ from tests.helpers.captures import (
     observation_of,
     verdicts,
 )
+from tests.helpers.stored_files import read_stored_raw
 
 STAGE = "cpu"
 CLAIMS = ("cpu-starved", "cpu-equal")
@@ -41,8 +42,7 @@ def labels(raw: Raw, pod: str) -> list[str]:
 
 def load(version: str) -> Raw:
     """Return an attempt with valid windows. Those in tests/data/captures were measured on a busy machine."""
-    folder = ROOT / "tests" / "released" / "0.1.0-b" / "results" / f"upstream-{version}" / STAGE / "0001" / "raw"
-    return {path.name: path.read_text() for path in folder.iterdir()}
+    return read_stored_raw(ROOT / "tests/released/0.1.0-b", version, STAGE)
 
 
 @pytest.mark.parametrize("version", captures.versions(STAGE))

@@ -15,6 +15,7 @@ from lab.stages.cpu import window as cpu_window
 from lab.stages.cpu.window import WindowUsage, find_problems, parse_window
 from tests.conftest import ROOT
 from tests.helpers.selection import scale_examples
+from tests.helpers.stored_files import read_stored_raw
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
 POD = "/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podaa.slice"
@@ -83,11 +84,9 @@ def load(**changed: Any) -> MachineLoad:
 
 def read_real_window(release: str, version: str) -> tuple[str, str, dict[str, Any]]:
     """Return the output, the snapshots and the parameters of a valid window that a release measured."""
-    (folder,) = (ROOT / "tests/released" / release).glob(f"results/upstream-{version}/cpu/*/raw")
-    text = (folder / "window-1-cpu-ctl-1.jsonl").read_text()
-    snapshots = (folder / "controller-1-cpu-ctl-1.json").read_text()
-    plan = json.loads((folder / "plan.json").read_text())
-    return text, snapshots, plan["params"]
+    raw = read_stored_raw(ROOT / "tests/released" / release, version, "cpu")
+    plan = json.loads(raw["plan.json"])
+    return raw["window-1-cpu-ctl-1.jsonl"], raw["controller-1-cpu-ctl-1.json"], plan["params"]
 
 
 VALID = measured()
