@@ -1,4 +1,4 @@
-"""Binary search for the Kubernetes release in which the verdict of a claim changes, for `lab bisect`."""
+"""The binary search of `lab bisect`: find the Kubernetes release in which a claim in CLAIM.md changes its verdict."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ from lab.core.version import RELEASE, RELEASE_OR_PRERELEASE, Version
 from lab.kubernetes.binaries.releases import KUBERNETES, complete_version, fetch_newest_patch, shorten_version
 
 _ARTIFACT = re.compile(rf"(?:{KUBERNETES.binary}-|k3s-(?:arm64-)?)?(v.+?)(?:-linux-\w+(?:\.xz)?)?")
-"""The name of a multi-call binary of Kubernetes or k3s, or of a folder with its components."""
+"""Matches a file or folder name in the ``--artifacts`` folder, and captures the Kubernetes version in that name.
+
+Examples are the binary ``hyperkube-v1.36.5-linux-amd64`` and the folder ``v1.36.5``.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerdictChange:
-    """The result of a bisection: two Kubernetes releases on which a claim has different verdicts.
+    """The result of `lab bisect`: two Kubernetes releases on which a claim in CLAIM.md has different verdicts.
 
-    ``between`` lists the releases in between, whose verdict was UNKNOWN. The change may lie in any of them.
+    ``between`` lists any releases between the two. Their verdicts were UNKNOWN, so the change may lie in any of them.
     """
 
     before: str
@@ -30,7 +33,11 @@ class VerdictChange:
 
 
 def search(releases: Sequence[str], judge: Callable[[str], Verdict]) -> VerdictChange | None:
-    """Find where the verdict changes, skipping UNKNOWN releases. Return None if both ends have the same verdict."""
+    """Bisect ``releases`` to find where the verdict that ``judge`` returns for a release changes.
+
+    Releases in the middle with an UNKNOWN verdict are skipped. Return None if the first and the last release have the
+    same verdict.
+    """
     first = judge(releases[0])
     last = judge(releases[-1])
     for release, verdict in ((releases[0], first), (releases[-1], last)):
@@ -64,15 +71,18 @@ def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
 
 
 def count_steps(releases: int) -> int:
-    """Return the most releases that :func:`search` has to test in a list of this length, if none is UNKNOWN."""
+    """Return how many releases :func:`search` tests at most, if no verdict is UNKNOWN.
+
+    ``releases`` is the length of the list to search. For example, a list of 9 releases needs at most 5 tests.
+    """
     return 2 + (releases - 2).bit_length()
 
 
 def list_releases(first: str, last: str, artifacts: Path | None, distro: str = "upstream") -> tuple[list[str], str]:
-    """Return the available releases from ``first`` to ``last`` in order, and the source of the list.
+    """Return the Kubernetes releases from ``first`` to ``last`` in order, and the name of the source that listed them.
 
-    An artifacts folder disables downloads. Otherwise the source is Kubernetes, with the Go module proxy as a fallback.
-    The releases have their short names, such as ``v1.36.5`` for ``v1.36.5+k3s1``.
+    If the folder ``artifacts`` is given, it is the only source. Otherwise the source is Kubernetes' release server or,
+    if that fails, the Go module proxy. The releases have their short names, such as ``v1.36.5`` for ``v1.36.5+k3s1``.
     """
     oldest = Version.parse(first)
     newest = Version.parse(last)
@@ -103,7 +113,10 @@ def _list_in_folder(folder: Path, distro: str) -> set[str]:
 
 
 def _list_published(first: int, last: int) -> set[str]:
-    """Return all patch releases of these minor versions; patch numbers have no gaps."""
+    """Return every published patch release of the minor versions from ``first`` to ``last``, such as 34 to 36.
+
+    Only the newest patch of each is looked up: if ``v1.36.5`` exists, so do ``v1.36.0`` to ``v1.36.4``.
+    """
     releases = set()
     for minor in range(first, last + 1):
         _, _, newest_patch = fetch_newest_patch(f"v1.{minor}").rpartition(".")

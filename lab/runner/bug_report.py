@@ -29,12 +29,12 @@ CREDENTIAL_PATTERN = re.compile(
 )
 """Matches the private keys and tokens to mask in a bug report, such as service account tokens.
 
-They are found by their form, because a node creates credentials whose values the lab does not know.
+A pattern is needed because a node creates credentials whose values the lab does not know.
 """
 
 
 def locate_folder(plan: Plan, lab: Lab) -> Path:
-    """Return the folder for the failures of a run. It exists only after a failure."""
+    """Return the path of the folder for a run's bug reports. The folder exists only after a failure."""
     return lab.logs / plan.run_id
 
 

@@ -47,9 +47,10 @@ def warn(plan: Plan, lab: Lab) -> None:
 
 
 def find_starvation(node: Node) -> Starvation | None:
-    """Sample a local node for five seconds, and return the evidence that it is short of CPU time, or None.
+    """Watch a local node for five seconds, and return measurements that show it to be short of CPU time.
 
-    This explains a timeout outside the stages, for example while the node boots or Kubernetes is installed.
+    Return None if the node has enough CPU time or cannot be watched. The caller uses this to explain a timeout outside
+    the stages, for example during the boot or the installation of Kubernetes.
     """
     if node.read_scheduler_times() is None:
         return None

@@ -52,10 +52,11 @@ class CellRun:
 
     @property
     def has_timer_slack(self) -> bool:
-        """Whether containerd and the kubelet get a timer slack of 10 ms, which makes them wake up less often.
+        """Whether Linux may delay the timers of containerd and the kubelet by 10 ms, so that both wake up less often.
 
-        Containers inherit the slack, so it is set only on a User-Mode Linux node that runs none of the user's images,
-        is not kept, and needs only one core in every stage. See :mod:`lab.runner.confinement`.
+        Containers inherit this timer slack. It is therefore set only on a User-Mode Linux node that runs none of the
+        user's images, is deleted after the run, and needs only one core in every stage. See
+        :mod:`lab.runner.confinement`.
         """
         experiment = self.lab.experiment
         if not self.confinement.is_suitable or experiment.node.real_images or self.plan.keep != "never":
@@ -65,8 +66,8 @@ class CellRun:
     def should_keep_node(self) -> bool:
         """Return whether the node should stay running after the run, as ``--keep`` asks.
 
-        After an error, any value except ``never`` keeps it. Otherwise only ``always`` does, and only once Kubernetes is
-        installed.
+        After an error, the node stays unless ``--keep`` is ``never``. Without an error, the node stays only if
+        ``--keep`` is ``always`` and Kubernetes has been installed.
         """
         if self.bug_report.errors:
             return self.plan.keep != "never"
@@ -77,7 +78,10 @@ class CellRun:
         self.lab.log(f"{self.cell.label}: {text}")
 
     def show_status(self, phase: str, status: str, done: float = 0.0, *, is_announced: bool = False) -> None:
-        """Show the current activity; ``done`` is the completed fraction of the phase."""
+        """Show ``status`` in the node's progress line, with an estimate of the remaining time.
+
+        ``phase`` is ``install`` or the name of a stage, and ``done`` is the completed fraction of that phase.
+        """
         unfinished_s = sum(seconds for name, seconds in self.expected_s.items() if name not in self._durations_s)
         remaining_s = unfinished_s - done * self.expected_s[phase]
         self.phase = phase
@@ -102,7 +106,7 @@ class CellRun:
         self._phase_start_s = now_s
 
     def store_durations(self) -> None:
-        """Write the duration of each phase to ``results/_runs/``, from where later runs estimate their own."""
+        """Write the duration of each phase, such as ``boot``, to ``results/_runs/`` for the estimates of later runs."""
         record = {
             "conditions": describe_conditions(self.plan, self.lab),
             "cell": self.cell.as_json(),

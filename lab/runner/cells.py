@@ -1,4 +1,7 @@
-"""Turn the flags for versions, feature gates and upgrades into cells, the Kubernetes setups that a run measures."""
+"""Turn the command-line flags for versions, feature gates and upgrades into the cells that a run measures.
+
+A cell is a Kubernetes version with its feature gates.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +19,9 @@ def make_cells(
 ) -> tuple[Cell, ...]:
     """Return the cells (Kubernetes versions with their feature gates) that the command line asks for, in order.
 
-    ``versions`` is a list such as ``v1.36.5,v1.37.1``. Each of ``legs``, of the form ``VERSION:NAME=false``, adds a
-    cell with feature gates of its own. ``gates`` apply to all cells.
+    ``versions`` is a list such as ``v1.36.5,v1.37.1``. ``legs`` holds the values of ``--gate-leg``, such as
+    ``v1.37.1:NAME=false``; each adds a cell with feature gates of its own. ``gates`` holds the values of ``--gate``,
+    which apply to all cells.
     """
 
     def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
@@ -50,7 +54,11 @@ def require_all_items(versions: str) -> None:
 
 
 def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
-    """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
+    """Combine the feature gates of ``--gate`` (``common``) with the gates of one ``--gate-leg`` (``overrides``).
+
+    The overrides take precedence: ``NAME=false`` replaces ``NAME=true``, and ``NAME=false@kubelet`` overrides it for
+    the kubelet only.
+    """
     replaced = {gate.name for gate in overrides if gate.component is None}
     kept = [gate for gate in common if gate.name not in replaced]
     return (*kept, *overrides)
@@ -59,10 +67,12 @@ def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gat
 def apply_path(
     releases: Releases, experiment: Experiment, path: str, versions: list[str], gates: list[str]
 ) -> tuple[Experiment, list[str], list[str]]:
-    """Apply ``--path``: return the experiment with upgrade steps, and the versions and feature gates to start with.
+    """Turn the value of ``--path`` into steps that upgrade a running cluster.
 
     ``path`` lists either the versions to upgrade through, as in ``v1.36.5,v1.37.1``, or the successive values of one
     feature gate, as in ``NAME=off,on``.
+
+    Return three items: the experiment with those steps, the versions to install first, and their feature gates.
     """
     gate, _, values = path.rpartition("=")
     if gate:

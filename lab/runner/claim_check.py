@@ -1,4 +1,4 @@
-"""Check the claims of an experiment before a node boots."""
+"""Check the claims (predictions) in an experiment's CLAIM.md before a node boots."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from lab.stages.common.contract import Stage
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:
-    """Yield an error message for each stage, pod or value that a claim names but the experiment does not measure."""
+    """Yield an error message whenever a claim in CLAIM.md names a stage, pod or value that is not measured."""
     for claim in claims:
         if claim.stage in by_name:
             errors = find_unknown_names(claim, describe_view(claim.stage, experiment))
@@ -66,10 +66,10 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
-    """Return the claims of CLAIM.md without those that seem to be leftovers, with a warning for each.
+    """Return the parsed CLAIM.md without the claims that seem to be leftovers, adding a warning for each dropped claim.
 
-    A claim is dropped if it is outside a top-level ``yaml`` code block, and either names something that the experiment
-    does not measure or belongs to a stage without pods.
+    Only a claim outside a top-level ``yaml`` code block can be a leftover. Such a claim is dropped if it names
+    something that the experiment does not measure, or if its stage has no pods.
     """
     retired = set()
     warnings = list(file.warnings)
@@ -90,10 +90,10 @@ def _explain_misfit(claim: Claim, experiment: Experiment) -> str:
 
 
 def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
-    """Return a warning for each claim whose verdict may depend on the lab instead of on Kubernetes.
+    """Return a warning for each claim in CLAIM.md whose verdict may depend on the lab instead of on Kubernetes.
 
-    That is so if the claim reads a value which is decided by a change that the lab makes to a pod, such as replacing
-    its image, or by something that the lab adds to the cluster.
+    Such a claim reads a value that the lab influences. For example, the lab may replace a pod's image or add objects to
+    the cluster.
     """
     pods = {name: pod for name in experiment.pods if (pod := experiment.substitute(name))}
     warnings = []
@@ -113,7 +113,7 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
 
 
 def _list_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods of a stage, or none if the experiment cannot run it."""
+    """Return the names of the pods that a stage measures; empty if the stage is unknown or its settings are invalid."""
     if stage not in by_name:
         return ()
     try:

@@ -1,13 +1,15 @@
-"""Confine a User-Mode Linux node to one core while its pods need no more.
+"""Pin a User-Mode Linux node to one core of this machine while one core is enough for the node's pods.
 
-Every system call in such a node is a hand-over between two processes of this machine. On one CPU, that needs no wake-up
-of another CPU. With SCHED_BATCH, the woken process does not preempt its partner, which is about to sleep anyway.
+Every system call in such a node switches between two processes of this machine. The switch is faster if both processes
+share a CPU, because no other CPU has to wake up. The node also gets the SCHED_BATCH policy, so that the woken process
+does not preempt the other process, which is about to sleep anyway.
 
-Only the virtual machine is confined. The control plane and the lab keep all their CPUs.
+Only the virtual machine is pinned. The control plane and the lab keep all their CPUs.
 
-Many of these system calls come from the Go runtime in the kubelet, containerd, its shims and runc, whose monitor thread
-sleeps for as little as 20 µs. Timer slack lets it wake less often. Containers inherit the slack and keep it, so it is
-only for a node on which no program of the user runs and every stage allows confinement.
+Many of the system calls come from the kubelet, containerd, its shims and runc, because the Go runtime's monitor thread
+sleeps for as little as 20 µs. Timer slack, which allows Linux to delay a timer, makes that thread wake less often.
+Containers inherit the slack, so the lab sets it only if the node runs no program of the user and one core is enough for
+every stage.
 """
 
 from __future__ import annotations
@@ -29,17 +31,21 @@ TIMER_SLACK_FILES = {
     f"/etc/systemd/system/{unit}.service.d/timer-slack.conf": Path(__file__).with_name("timer-slack.conf")
     for unit in ("containerd", "lab-kubelet")
 }
-"""The drop-ins that set the timer slack, by their path on the node."""
+"""The systemd drop-ins that let Linux delay the timers of containerd and the kubelet (timer slack).
+
+Each key is a path on the node, and its value is the local file to copy there.
+"""
 RESERVATION = "\0node-lab-core-{}"
 """The name of the abstract Unix socket that a run binds to reserve a core; ``{}`` is the CPU number.
 
-Unlike a lock file, it is visible to runs of other users or with other caches, and disappears with its process.
+Unlike a lock file, the socket is visible to every run on this machine, whatever its user or cache folder. The socket
+also disappears when its process ends.
 """
 SAMPLE_S = 0.25
 MOST_OTHER_WORK = 0.4
-"""The largest share of a core that other processes may use while a node is pinned to it.
+"""The largest share of a core that other processes may use while a node is pinned to that core.
 
-Beyond that, sharing the core costs more time than pinning saves.
+Above this share, competing for the core costs the node more time than pinning saves.
 """
 OTHER_WORK_S = 15.0
 """The period, in seconds, over which the load of other processes on a node's core is averaged.
@@ -48,9 +54,9 @@ It is long enough to ignore the short bursts of the run's own control plane and 
 """
 FULL_SHARE = 0.95
 FULL_S = 60.0
-"""The seconds for which a pinned node must saturate its core before it gets all CPUs back.
+"""The seconds for which a pinned node must saturate its core before the node gets all CPUs back.
 
-This is much shorter than the timeout of a wait for its pods.
+This is much shorter than the lab's timeout for pods, so that the node is unpinned before a wait for pods fails.
 """
 
 

@@ -17,7 +17,10 @@ SPARE_FRACTION = 0.25
 
 
 def list_cores() -> list[Cpus]:
-    """Return the CPUs that this process may use, by physical core. Threads of one core slow each other down."""
+    """Return the CPUs that this process may use, grouped by physical core, such as ``[{0, 2}, {1, 3}]``.
+
+    The grouping matters because the hardware threads of one core slow each other down.
+    """
     cores: dict[str, set[int]] = {}
     for cpu in sorted(os.sched_getaffinity(0)):
         file = Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list")
@@ -27,7 +30,10 @@ def list_cores() -> list[Cpus]:
 
 
 def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
-    """Watch this machine, and return how many CPUs of each set were busy on average."""
+    """Watch this machine for ``seconds``, and return the average number of busy CPUs in each of the CPU ``sets``.
+
+    For example, ``{0, 1}`` maps to 1.5 if CPU 0 was always busy and CPU 1 was busy half of the time.
+    """
     started_s = time.monotonic()
     before = {cpus: load.read_cpu_times(cpus) for cpus in sets}
     time.sleep(seconds)
@@ -36,10 +42,11 @@ def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
-    """Divide the cores between up to ``nodes`` nodes, and return the CPU set of each; nothing if fewer than two fit.
+    """Divide the cores between at most ``nodes`` nodes, and return one set of CPUs for each node that fits.
 
-    A node gets one physical core for each of its ``vcpus``. With ``keeps_spare``, SPARE_FRACTION of the cores stay
-    free: two nodes with two CPUs each then need six cores instead of four.
+    Return an empty tuple if fewer than two nodes fit. A node gets one physical core for each of its ``vcpus``. With
+    ``keeps_spare``, SPARE_FRACTION of the cores stay free: two nodes with two CPUs each then need six cores instead of
+    four.
     """
     spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
     usable = cores[spare:]

@@ -26,9 +26,9 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
 FAILURE_FILE = "_LAB_WORKER_FAILURE_FILE"
-"""The environment variable that names the file to which `lab run` on a Dask worker writes why it failed.
+"""The name of an environment variable that holds a path. `lab run` writes the cause of a failure to that path.
 
-The worker sets it for its child process. It is not meant for users.
+A Dask worker sets the variable when it starts `lab run`. Users do not set it.
 """
 
 
@@ -41,7 +41,7 @@ class WorkerError(NodeError):
 
 
 def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
-    """Measure the cells on Dask workers and import their results."""
+    """Measure each Kubernetes version of the plan on a Dask worker, import the results, and return an exit code."""
     from dask.distributed import Client, as_completed
 
     names = ["CLAIM.md", "manifests"]
@@ -65,7 +65,7 @@ def run_on_dask(address: str, plan: Plan, lab: Lab, on_failure: OnFailure) -> in
 
 
 def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: OnFailure) -> int:
-    """Import the results of a task that has ended, and return the exit code of its cell."""
+    """Import the results of a Dask task that has ended, and return the exit code for the version that it measured."""
     if task.status != "finished":
         error = task.exception() if task.status == "error" else "the connection to the scheduler was lost"
         if isinstance(error, WorkerError) and error.details:
@@ -98,9 +98,11 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
     """Run `lab run` with ``args`` on a Dask worker, for the experiment in the given tar.gz archive.
 
-    Return a tar.gz of the results, and the end of the log if the run could not delete its resources (else an empty
-    string). A lock allows one such task per machine at a time. After a failed build of the node's image, the further
-    tasks of that run fail at once on this machine.
+    Return two items. The first is the results folder as a tar.gz archive. The second is normally an empty string; if
+    `lab run` could not delete its resources, such as the node, it is the end of that command's log.
+
+    A lock allows one task per machine at a time. If the node image cannot be built, the later tasks of the same run
+    fail at once on this machine.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
     # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.
@@ -130,7 +132,10 @@ def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
 
 
 def tell_worker(failures: Sequence[CellFailure]) -> None:
-    """Write the first failure to the file that FAILURE_FILE names, if a Dask worker has started this `lab run`."""
+    """If a Dask worker started this `lab run`, tell the worker about the first of the ``failures``.
+
+    The failure is written as JSON to the path in the environment variable ``_LAB_WORKER_FAILURE_FILE``.
+    """
     file = os.environ.get(FAILURE_FILE)
     if not file or not failures:
         return

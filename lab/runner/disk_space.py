@@ -1,4 +1,4 @@
-"""The space that the local nodes of a run take on the disk of the cache."""
+"""Check that the local nodes of a run fit on the disk that holds the lab's cache folder."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SPARE_MIB = 300
 def fit(plan: Plan, lab: Lab) -> Plan:
     """Return the plan with ``parallel`` reduced to the number of local nodes that fit in the free disk space.
 
-    Raise NodeError if there is no room for one node, or with ``keep="always"`` for all of them.
+    Raise NodeError if not even one node fits. With ``keep="always"``, no node is deleted, so all nodes must fit.
     """
     if not lab.provider.is_local:
         return plan

@@ -1,4 +1,4 @@
-"""Estimate the duration and the cost of a plan."""
+"""Estimate how long a planned run will take, and what its rented nodes will cost."""
 
 from __future__ import annotations
 
@@ -65,9 +65,10 @@ def estimate_duration(plan: Plan, lab: Lab) -> float:
 
 
 def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
-    """Return the expected seconds of each phase (``boot``, ``install``, each stage) for one Kubernetes setup.
+    """Return the expected seconds of each phase (``boot``, ``install``, each stage) for one Kubernetes version.
 
-    The figures are those of the last run with the same setup and options on this machine, or else defaults.
+    Each duration comes from the last run on this machine with the same version, feature gates and options. Without such
+    a run, a default is used.
     """
     stages = plan.select_stages(cell)
     previous: dict[str, float] = {}
@@ -87,7 +88,10 @@ def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
 
 
 def describe_conditions(plan: Plan, lab: Lab) -> str:
-    """Return a hash of what durations depend on, so that the records of other machines are not used for estimates."""
+    """Return a hash of the conditions that affect a run's duration, such as the machine and the node's CPU count.
+
+    The hash is stored with the measured durations. An estimate uses only the durations that have the same hash.
+    """
     machine = MACHINE_ID.read_text() if MACHINE_ID.exists() else ""
     facts = [
         machine,

@@ -1,4 +1,4 @@
-"""The record of an error that ended the measurement of one Kubernetes version. A run repeats these at its end."""
+"""Describe an error that ended the measurement of one Kubernetes version, for the list of errors after a run."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from lab.core.model import Cell
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CellFailure:
-    """Why measuring a cell (a Kubernetes version with its feature gates) ended early, or its node was not deleted."""
+    """An error that ended the measurement of one Kubernetes version early, or that left its node undeleted."""
 
     cell: Cell
     cause: str
     anonymous_cause: str = ""
     """``cause`` with the node's name and address replaced, as in ``NODE at ADDRESS: timed out``.
 
-    Equal errors of different nodes then have the same text. It is empty if the user needs the name, for example to
-    delete the node.
+    The same error then has the same text on every node. This field is empty if the user needs the node's name, for
+    example to delete the node.
     """
     stops_run: bool = False
     """Whether this error, such as a full disk, kept the run from starting any further node."""

@@ -24,9 +24,11 @@ HASH_RECIPES = "grep -E '^lab/(nodes/local|kubernetes)/' /opt/lab/lib/*/site-pac
 
 
 def render_workflow(plan: Plan, experiment: Experiment, source: str) -> str:
-    """Return a workflow that caches the node components, measures each cell in a job and merges the results.
+    """Return the YAML of a GitHub Actions workflow that runs the plan.
 
-    ``source`` is the URL that pip installs the lab from, if known. The repository variable LAB_SOURCE overrides it.
+    One job caches the node image and binaries, a matrix job measures each Kubernetes version, and a last job merges the
+    results. ``source`` is the URL from which pip installs the lab, or empty if unknown. The repository variable
+    LAB_SOURCE overrides that URL.
     """
     if experiment.is_fallback:
         root = _find_repository(Path.cwd())
@@ -59,7 +61,10 @@ def render_workflow(plan: Plan, experiment: Experiment, source: str) -> str:
 
 
 def _find_repository(folder: Path) -> Path:
-    """Return the root of the folder's repository. Without one, assume that the working directory will become it."""
+    """Return the root of the Git repository that contains ``folder``.
+
+    If there is no such repository, return the working directory, assuming that the user will create one there.
+    """
     for path in (folder, *folder.parents):
         if (path / ".git").exists():
             return path
@@ -70,7 +75,7 @@ def _find_repository(folder: Path) -> Path:
 
 
 def _build_prepare_job(plan: Plan) -> dict[str, Any]:
-    """Return the job that fills the cache with the node components."""
+    """Return the job that fills the GitHub Actions cache with the node image, kernel and Kubernetes binaries."""
     versions = ",".join(dict.fromkeys(cell.version for cell in plan.cells))
     fetch = f"lab fetch {versions} --distro {plan.cells[0].distro} --to {ARTIFACTS}"
     tools = image.BUILD_TOOLS | kernel.TOOLS | network.TOOLS
@@ -123,7 +128,7 @@ def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
 
 
 def _build_join_job(results: Path, argument: str) -> dict[str, Any]:
-    """Return the job that merges the results of all cells."""
+    """Return the last job of the workflow, which merges the results of all Kubernetes versions into one summary."""
     summary = shlex.quote(str(results / "summary.md"))
     return {
         "runs-on": GITHUB_RUNNER,

@@ -1,6 +1,6 @@
 """Prepare a node that stays running after the run (``--keep``) for the user's own work.
 
-The messages here say how to reach it, what its cluster lacks, what it costs and how to delete it.
+The messages here say how to reach the node, what its cluster lacks, what the node costs and how to delete it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
-"""The item about AppArmor in the message that lists what a kept cluster lacks.
+"""The item about AppArmor in the message that lists what a cluster lacks when it stays running (``--keep``).
 
-The lab's kernel is built without it. Debian's has it, but containerd needs apparmor_parser, which the node image lacks.
+The lab's own kernel is built without AppArmor. Debian's kernel has AppArmor, but containerd also needs apparmor_parser,
+which the node image lacks.
 """
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
 NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
@@ -33,10 +34,10 @@ NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 
 
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
-    """Prepare a cluster that stays running for the user, and return a sentence on what it lacks, such as DNS.
+    """Prepare a cluster for the user (``--keep``), and return a sentence such as "This cluster lacks DNS, ...".
 
-    The kubelet may be restarted only if ``is_for_work`` is true; otherwise the cluster is kept to inspect a failure.
-    ``missing_services`` is the reason why kube-proxy and CoreDNS cannot run, or empty.
+    ``is_for_work`` is false if the cluster is kept only to inspect a failure; the kubelet is then not restarted.
+    ``missing_services`` says why kube-proxy and CoreDNS cannot run, and is empty if they can.
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
@@ -61,9 +62,10 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
 
 @contextmanager
 def _lift_system_quotas(kubectl: Kubectl, experiment: Experiment) -> Iterator[None]:
-    """Delete the ResourceQuotas of kube-system during the ``with`` block, and recreate them afterwards.
+    """Delete the ResourceQuotas of kube-system for the duration of the ``with`` block, and recreate them afterwards.
 
-    They could reject the DNS Service, which in an ordinary cluster exists before any quota.
+    The quotas could reject the DNS Service that the block creates. In an ordinary cluster, that Service exists before
+    any quota.
     """
     quotas = []
     if any(kind == "ResourceQuota" for kind, _ in experiment.index_objects()):
@@ -93,9 +95,9 @@ def check_reachable(cluster: Cluster) -> None:
 
 
 def describe_failed_hand_over(lab: Lab) -> str:
-    """Return the message that a kept cluster could not be prepared for the user's work.
+    """Return a message which says that a cluster could not be prepared for the user's work (``--keep``).
 
-    With real images, it also warns that new pods may not be checked for access to the node.
+    With ``--real-images``, the message adds that the cluster may not reject new pods that ask for access to the node.
     """
     if lab.experiment.node.real_images:
         return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"
@@ -103,7 +105,10 @@ def describe_failed_hand_over(lab: Lab) -> str:
 
 
 def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab, limits: str) -> str:
-    """Return the closing lines about a kept node. ``cluster`` is None if the installation failed."""
+    """Return the instructions for reaching and deleting a node that stays running after the run (``--keep``).
+
+    ``cluster`` is None if Kubernetes could not be installed. ``limits`` is a sentence on what the cluster lacks.
+    """
     if cluster is None:
         lines = [f"{cell.label} is kept for eight hours, as it was when the installation failed."]
     else:
@@ -122,7 +127,7 @@ def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab
 
 
 def describe_unreachable_node(cell: Cell, node: Node, lab: Lab) -> str:
-    """Return the closing lines about a node that may still run, and cost money, although the connection is lost."""
+    """Return the instructions for deleting a node that no longer responds, but may still be running and cost money."""
     lines = [f"The node of {cell.label} does not respond, and has not been deleted.", describe_failed_hand_over(lab)]
     if price := describe_price(lab):
         lines.append(price)
@@ -132,7 +137,7 @@ def describe_unreachable_node(cell: Cell, node: Node, lab: Lab) -> str:
 
 
 def describe_price(lab: Lab) -> str:
-    """Return a sentence with the price of a node that outlives its run; empty if it is free."""
+    """Return a sentence with the hourly price of a node that is left running, or an empty string for a free node."""
     price = lab.provider.hourly_price()
     if not price:
         return ""

@@ -42,50 +42,57 @@ class Lab:
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
     announces_results: bool = False
-    """Whether a line with the result is logged after each stage. Off for commands that print their own report."""
+    """Whether to log a one-line result after each stage. False for commands that print their own report."""
     spare_cpus: Cpus = frozenset()
     """The CPUs of this machine that no node is pinned to. Empty unless each node has been given its own CPUs."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
 
     def read(self, attempt: Attempt) -> Reading:
-        """Parse and judge a stored attempt."""
+        """Parse an attempt (one stored measurement of a stage), and judge the claims in CLAIM.md against it."""
         if isinstance(self.store, CachedStore):
             return self.store.read(attempt, self.claims)
         return read(attempt, self.claims)
 
     def announce_result(self, reading: Reading) -> None:
-        """Log the result of a newly stored attempt in one line, if ``announces_results`` is set."""
+        """Log one line with the verdicts of a stage that has just been measured, if ``announces_results`` is set."""
         if self.announces_results:
             line = describe_result(reading, self.claims.claims, self.experiment.labels)
             self.log(f"{reading.cell.label}: {line}")
 
     def build_grid(self, stages: Sequence[Stage] | None = None) -> ResultGrid[Attempt]:
-        """Return the stored attempts, arranged by node type, Kubernetes version and stage; only ``stages`` if given."""
+        """Return the stored measurements, arranged by node type, Kubernetes version and stage.
+
+        If ``stages`` is given, the measurements of other stages are left out.
+        """
         if stages is None:
             return build_grid(self.store.attempts(), self.experiment, self.claims.stages, self.read)
         attempts = [attempt for stage in stages for attempt in self.store.attempts(stage=stage.name)]
         return build_grid(attempts, self.experiment, self.claims.stages, self.read)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
-        """Return the stamp (the input hashes) of running a stage now: manifests, node scripts, options and images."""
+        """Return the stamp (the hashes of a measurement's inputs) that a stage would get if it ran now.
+
+        The inputs are the manifests, node scripts, options and container images.
+        """
         stamp = stage.stamp(self.experiment, self.scripts, options, cell.distro)
         images = self.preparation.fetch_images(self.experiment, {})
         digests = {f"image/{reference}": digest for reference, digest in images.digests.items()}
         return Stamp(inputs={**stamp.inputs, **digests})
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
-        """Describe what running a stage now would measure: its input hashes, the node's type and its setup.
+        """Return the conditions under which a stage would run now: its input hashes, and the node's type and setup.
 
-        Comparing this with the identity of a stored attempt tells whether that attempt is still up to date.
+        The caller compares these with the conditions of a stored measurement, to see if that measurement is up to date.
         """
         stamp = self.compute_stamp(stage, cell, options)
         identity = identify_plan(stamp, self.provider.describe_node(), self.experiment.edited_scripts)
         return replace(identity, setup=self._describe_setup())
 
     def _describe_setup(self) -> dict[str, str]:
-        """Return the kernel build that a new node would have, and whether Services would run on it.
+        """Return the kernel build that a new node would have, and whether the node would run kube-proxy and CoreDNS.
 
-        This assumes that the binaries of kube-proxy and CoreDNS can be obtained.
+        An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``. This assumes that the binaries
+        of kube-proxy and CoreDNS can be obtained.
         """
         missing = self.provider.list_missing_features()
         return node_setup.describe(
@@ -95,7 +102,7 @@ class Lab:
         )
 
     def fetch_images(self, plan: Plan) -> Images:
-        """Return the container images to load on a node: the experiment's, and any extra ones for a kept cluster."""
+        """Return the container images to load on a node: the experiment's images and ``plan.kept_images``."""
         return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:
@@ -108,5 +115,8 @@ class Lab:
         return self.needs_addons(plan) and kernel.KUBE_PROXY_MODULES not in self.provider.list_missing_features()
 
     def mask(self, text: str) -> str:
-        """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""
+        """Return a log line or error message with the values of the experiment's Secrets masked.
+
+        Such a text may quote the output of the user's containers, which can print a Secret.
+        """
         return self.preparation.mask(self.experiment, text)

@@ -26,7 +26,7 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
 SPARE_S = 3600.0
-"""The grace period before `lab gc` considers a node leaked."""
+"""The seconds added to a node's lifetime as a margin, before `lab gc` may delete the node as leaked."""
 KEPT_S = 8 * 3600.0
 HAND_OVER_S = 15.0
 
@@ -83,7 +83,7 @@ def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
 
 
 def _gather_files(run: CellRun) -> dict[str, Path]:
-    """Return the binaries, images and settings that the node needs, by their path on the node."""
+    """Return the binaries, images and settings to copy to the node, as a map from path on the node to local file."""
     lab = run.lab
     cells = [run.cell]
     if any(stage.name == "steps" for stage in run.stages):
@@ -154,7 +154,10 @@ def _save_bug_report(node: Node, run: CellRun) -> None:
 
 @contextmanager
 def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
-    """Show in the progress line when the lab reconnects. If it gives up, name the stage in the error."""
+    """Show "reconnecting" in the progress line while SSH to the node is down during the ``with`` block.
+
+    If the lab cannot reconnect, add the current phase, such as "the cpu stage", to the ConnectionLost error.
+    """
     if isinstance(node.host, RemoteHost):
         node.host.on_reconnecting = run.show_reconnecting
     try:
@@ -168,7 +171,7 @@ def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
 def _confine(node: Node, run: CellRun) -> Iterator[None]:
     """Pin the node to its reserved core, if it has one, and unpin it when the ``with`` block ends.
 
-    What follows the block needs all CPUs: diagnosing a timeout, or the user's work in a kept cluster.
+    The node needs all CPUs afterwards, when the lab diagnoses a timeout or the user works in the cluster (``--keep``).
     """
     try:
         run.confinement.confine(node.machine_pid)
@@ -210,7 +213,7 @@ def _start_services(node: Node, run: CellRun) -> None:
 
 
 def _explain_missing_services(node: Node, run: CellRun) -> str:
-    """Return why a node cannot run kube-proxy and CoreDNS, or an empty string."""
+    """Return the reason why a node cannot run kube-proxy and CoreDNS. Return an empty string if it can run them."""
     if kernel.KUBE_PROXY_MODULES in node.kernel_lacks:
         return f"the exported kernel lacks {kernel.KUBE_PROXY_MODULES}"
     return run.lab.kubernetes.prepare_addons(run.cell).problem
@@ -238,9 +241,10 @@ def _check_node(node: Node, run: CellRun) -> None:
 
 
 def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:
-    """Prepare the cluster for the user, mark the node as kept, and pass the instructions to ``on_kept``.
+    """Leave the node running for the user (``--keep``), and call ``on_kept`` with the instructions for reaching it.
 
-    A node whose virtual machine has exited, or that a full disk may have damaged, is not kept.
+    The cluster is first prepared for the user's work. The node is not kept if its virtual machine has exited, or if a
+    full disk may have damaged it.
     """
     lab = run.lab
     if cause := node.explain_full_disk():
@@ -278,9 +282,9 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise an error that occurred while preparing a kept node, or only print it if an earlier error is pending.
+    """Raise ``error``, which occurred while preparing a node for the user (``--keep``).
 
-    Raising it then would hide the error that ended the measurement.
+    If an earlier error has already ended the measurement, only print ``error``, so that the earlier one is not hidden.
     """
     if not run.has_aborted:
         raise error

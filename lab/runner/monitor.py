@@ -25,16 +25,19 @@ logger = logging.getLogger(__name__)
 
 TICK_S = 0.25
 TICKS_PER_SAMPLE = 4
-"""The number of monitor ticks between two checks of CPU load and hangs. Pauses are checked at every tick."""
+"""The number of ticks (wake-ups of the monitor thread) between two checks for CPU load and hung programs.
+
+The check for pauses of the lab or the node runs at every tick.
+"""
 NODE_SAMPLER = ("python3", "-S", f"{PROJECT_FOLDER}/node-scripts/cpu_waits.py")
 Check = Callable[[], None]
 
 
 def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether the pods of a stage are meant to compete for CPU, so that waiting for one is no fault.
+    """Return whether the pods of a stage are meant to compete for CPU. If so, a pod that waits for CPU is no fault.
 
-    That is so if the stage needs an idle machine (``stage.quiet``), the experiment sets ``contention``, or a container
-    runs a busy loop.
+    The pods are meant to compete if the stage needs an otherwise idle machine (``stage.quiet``, as in ``cpu``), if the
+    experiment sets ``contention``, or if a container runs a busy loop.
     """
     if stage.quiet or experiment.node.contention:
         return True
@@ -51,9 +54,10 @@ def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
 
 @contextmanager
 def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iterator[None]:
-    """Monitor CPU load, pauses and hangs during the ``with`` block, and save the records with the stage's output.
+    """Watch for CPU load, pauses of the lab or node, and hung programs while the ``with`` block runs a stage.
 
-    Raise NodeFault after the block if a program on the node hung.
+    The load samples and any pauses are saved with the stage's output. Raise NodeFault after the block if a program on
+    the node hung.
     """
     every_tick: list[Check] = []
     every_sample: list[Check] = []
@@ -72,8 +76,8 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
     """Call the checks periodically in a background thread during the ``with`` block.
 
-    The first exception of a check is added to ``context.problems`` at the end. The thread carries on after it, because
-    a gap between two calls would be mistaken for a pause.
+    If checks raise exceptions, the first exception is added to ``context.problems`` after the block. The thread keeps
+    running, because a gap between two calls would look as if the lab had been paused.
     """
     ticks = itertools.count(1)
     errors: list[Exception] = []
@@ -106,8 +110,8 @@ def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context:
 def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
     """Yield a function that samples the CPU load, and save the samples as ``load.jsonl`` after the block.
 
-    A node reached over SSH also runs a sampler script, except in a stage that measures the CPU time of its pods, which
-    the script would disturb.
+    On a node that is reached over SSH, a script takes samples too. The script is not started for a stage such as
+    ``cpu``, because it would disturb the measurement of the pods' CPU time.
     """
     log = context.load
     with ExitStack() as stack:
@@ -150,8 +154,8 @@ def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
 def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
     """Return the node's function that detects a hung program, or None if no check is needed.
 
-    Only the user's programs (real images and ``exec`` steps) are checked. The lab's own workloads touch their memory in
-    order, which does not trigger the hang.
+    On some User-Mode Linux kernels, a program can hang if it touches many memory pages out of order. The lab's own
+    workloads never do that, so only experiments with real images or ``exec`` steps are checked.
     """
     experiment = context.experiment
     runs_own_programs = experiment.node.real_images or any(step.exec for step in experiment.steps)

@@ -1,4 +1,7 @@
-"""Notice that the lab or its node stood still during a stage, which makes its durations invalid."""
+"""Detect that the lab or its node stood still during a stage, for example because the machine was suspended.
+
+Such a pause invalidates the durations that the stage measures.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,8 @@ from lab.nodes.local import processes
 THRESHOLD_S = 5.0
 """The shortest delay, in seconds, that counts as a pause of the lab or its node.
 
-At a load average of 11 on two cores, a sample was at most 0.03 s late. The margin is for a machine that swaps, and
-durations that the lab measures by polling are uncertain by a few seconds anyway.
+A busy machine causes far shorter delays: at most 0.03 s at a load average of 11 on two cores. The margin allows for
+swapping. Durations that the lab measures by polling are uncertain by a few seconds anyway.
 """
 MOST_DRIFT = 0.1
 """The largest fraction by which the monotonic clock is assumed to run fast. Under WSL 2, it gains up to 7 %."""
@@ -31,9 +34,10 @@ class Pause:
 
 
 class PauseDetector:
-    """Finds pauses between consecutive samples of the clocks and of the node's processes.
+    """Detects that the lab or its node stood still, by sampling the clocks and the state of the node's processes.
 
-    ``outages_s`` is the growing list of the outages of the SSH connection, if those count as pauses.
+    ``outages_s`` lists the duration of each SSH outage, and the connection appends to that list during the stage. Omit
+    it if outages do not count as pauses.
     """
 
     def __init__(self, cluster: Cluster, outages_s: Sequence[float] = ()) -> None:
@@ -80,10 +84,10 @@ class PauseDetector:
             self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
 
     def _measure_elapsed_s(self) -> float:
-        """Return the seconds since the detector was created, as the lower of the monotonic and the wall clock.
+        """Return the seconds since the detector was created, by the monotonic or the wall clock, whichever shows less.
 
-        This corrects a monotonic clock that runs fast. The wall clock is ignored if it lags by more than MOST_DRIFT,
-        because it must then have been set back.
+        Taking the lower value corrects a monotonic clock that runs fast. If the wall clock lags by more than
+        MOST_DRIFT, it must have been set back, and only the monotonic clock is used.
         """
         monotonic_s = time.monotonic() - self._start_s
         wall_s = time.time() - self._start_wall_s
@@ -98,11 +102,11 @@ class PauseDetector:
 
 
 def format_pauses(pauses: Sequence[Pause]) -> str:
-    """Return the pauses as JSON, the content of an attempt's ``pauses.json``."""
+    """Return the pauses as JSON, for the file ``pauses.json`` in a stage's raw output."""
     return json.dumps([asdict(pause) for pause in pauses], indent=1) + "\n"
 
 
 def explain_pauses(pauses: Sequence[Pause]) -> str:
-    """Return the reason for the UNKNOWN verdicts of an attempt with these pauses."""
+    """Return the message that explains why a paused stage has UNKNOWN verdicts. It names the longest pause."""
     longest = max(pauses, key=lambda pause: pause.seconds)
     return f"the run was paused for {longest.seconds:.0f} s ({longest.cause}), so its times are invalid: measure again"

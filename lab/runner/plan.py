@@ -27,21 +27,24 @@ class Plan:
     seed: int
     keep: str = "never"
     reused: frozenset[tuple[Cell, str]] = frozenset()
-    """The pairs of cell and stage name that the run skips, because a stored result is reused for them."""
+    """The measurements that the run skips because it reuses a stored result, as (cell, stage name) pairs."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
     kept_images: Mapping[str, Path] = field(default_factory=dict)
-    """Image archives, by image name, to load for the user's own work in a cluster that is kept after the run.
+    """Extra container images for the user's own work after the run (``--keep``), as a map from name to archive.
 
-    They are not hashed with the inputs of the measurement.
+    These images are not among the hashed inputs of a measurement.
     """
 
     def select_stages(self, cell: Cell) -> tuple[Stage, ...]:
-        """Return the stages to measure in a cell."""
+        """Return the stages to measure on one Kubernetes version: all planned stages without a reused result."""
         return tuple(stage for stage in self.stages if (cell, stage.name) not in self.reused)
 
     def list_arguments(self, cell: Cell) -> list[str]:
-        """Return the arguments with which `lab run` measures one cell elsewhere."""
+        """Return the `lab run` arguments that measure only ``cell``, for example on a Dask worker or in a CI job.
+
+        They start like ``--distro upstream --versions v1.37.1 --stages class,cpu``.
+        """
         options = {
             "distro": cell.distro,
             "versions": cell.version,

@@ -1,4 +1,4 @@
-"""Build missing binaries and the node image in parallel, before any cell needs them."""
+"""Build the missing Kubernetes binaries and the node image in parallel, before any node starts."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ def build_missing(
 ) -> None:
     """Build the Kubernetes binaries, node image and kernel that a run needs, unless cached or downloadable.
 
-    The image and the kernel get two tries. Then NodeBuildError ends the run, because otherwise the build would be
-    repeated for every Kubernetes version.
+    If the build of the image or the kernel fails twice, NodeBuildError ends the run. Otherwise the lab would repeat the
+    failing build for every Kubernetes version.
     """
     needed = dict(provider.builds())
     for cell in cells:
@@ -57,9 +57,10 @@ def build_missing(
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:
-    """Return a context manager that shows a progress line while the ``builds`` (name, CPU seconds) run.
+    """Return a context manager that shows a progress line while the ``builds`` run.
 
-    The time estimate assumes half of the CPUs, because Kubernetes and the node image are built at the same time.
+    Each build is a pair of its name and its expected CPU seconds. The time estimate assumes that the builds get half of
+    the CPUs, because Kubernetes and the node image are built at the same time.
     """
     if not builds:
         return nullcontext()

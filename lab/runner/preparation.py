@@ -37,21 +37,24 @@ class Images(Protocol):
 class Preparation(Protocol):
     """The extra work that a user's own pods need, beyond creating them.
 
-    An implementation fetches their container images, isolates them from the node, masks Secret values in output, and
-    submits the unmodified pods to the API server's admission.
+    An implementation fetches the pods' container images, isolates the pods from the node, masks Secret values in
+    output, and submits the unmodified pods to the API server's admission.
     """
 
     def validate(self, experiment: Experiment) -> None:
-        """Raise UsageError if the experiment uses real images, and a pod or object is unsuitable for that.
+        """Raise UsageError if the experiment runs the pods' real images (``--real-images``) but cannot do so.
 
-        An example is a pod that cannot be isolated from the node.
+        For example, the experiment may have a pod that cannot be isolated from the node.
         """
 
     def needs_registry(self, experiment: Experiment) -> bool:
         """Return whether an image of the experiment must come from a registry, because no local archive is given."""
 
     def fetch_images(self, experiment: Experiment, further: Mapping[str, Path]) -> Images:
-        """Return the experiment's own images, and ``further`` ones. Only the first call reads their sources."""
+        """Return the experiment's container images, plus the images in ``further``, a map from name to archive.
+
+        Only the first call reads the registries and archives.
+        """
 
     def open_gate(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> PodGate:
         """Return the PodGate, the admission check that each pod of a stage passes before it is created.
@@ -60,10 +63,13 @@ class Preparation(Protocol):
         """
 
     def isolate(self, kubectl: Kubectl) -> None:
-        """Make a cluster that is kept after the run reject objects that would give pods access to the node."""
+        """Make a cluster that stays running (``--keep``) reject objects that would give pods access to the node."""
 
     def mask(self, experiment: Experiment, text: str) -> str:
         """Mask the experiment's Secrets in a message."""
 
     def mask_file(self, experiment: Experiment, name: str, text: str) -> str:
-        """Return the text of a bug report's file with the experiment's Secret values masked, even truncated ones."""
+        """Return ``text``, the content of the file ``name`` in a bug report, with the experiment's Secrets masked.
+
+        A Secret value is masked even if it has been cut off.
+        """

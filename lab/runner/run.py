@@ -1,4 +1,7 @@
-"""Run a plan here or on Dask workers, and read what it stored. `lab run`, `lab try` and `lab bisect` share this."""
+"""Execute a planned run on this machine or on Dask workers, and read the results that the run stored.
+
+`lab run`, `lab try` and `lab bisect` all use this module.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,11 @@ def run_plan(
     dask: str | None = None,
     on_failure: OnFailure = ignore_failure,
 ) -> int:
-    """Run a plan, and return an exit code that reflects failures of the nodes but not the verdicts of the claims.
+    """Run a plan, and return an exit code. Node failures affect the code; verdicts on the claims in CLAIM.md do not.
 
-    ``on_kept`` receives the instructions for each node that is kept, and ``on_failure`` the error of each cell that
-    has one, even if the run ends with an exception.
+    ``on_kept`` is called with the instructions for reaching each node that stays running (``--keep``). ``on_failure``
+    is called with the error of each Kubernetes version that failed. Both are called even if the run ends with an
+    exception.
     """
     if not plan.cells:
         return EXIT_OK
@@ -52,7 +56,10 @@ def run_plan(
 
 
 def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None], on_failure: OnFailure = ignore_failure) -> int:
-    """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
+    """Measure all Kubernetes versions of the plan in child processes, and return the most severe exit code.
+
+    Raise ProviderRefusal if every child ended with an error that stops the whole run, such as a full disk.
+    """
     prepare_images(plan, lab)
     lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
     exits: list[CellExit] = []
@@ -88,7 +95,7 @@ def _combine_exits(exits: Sequence[CellExit], lab: Lab) -> int:
 
 
 def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:
-    """Judge the attempts that a run stored, and those that it reused."""
+    """Return the measurements that this run stored or reused, each with its verdicts on the claims in CLAIM.md."""
     stored = lab.store.attempts(quick=plan.options.quick)
     measured = [attempt for attempt in stored if attempt.run_id == plan.run_id]
     return read_all([*reused, *measured], lab.claims)

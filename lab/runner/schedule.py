@@ -1,7 +1,7 @@
 """Decide which stages still need measuring, and assign them to nodes.
 
-In the cpu stage, each local node needs cores of its own. If there are too few, the other stages run first, and the cpu
-stage follows on new nodes, fewer at a time.
+In the ``cpu`` stage, each local node needs cores of its own. If this machine has too few cores, the other stages run
+first. The ``cpu`` stage then runs on new nodes, with fewer nodes at a time.
 """
 
 from __future__ import annotations
@@ -21,13 +21,14 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 
 LOWEST_LIMIT = 3
-"""The droplet limit that is assumed if the token may not read the account."""
+"""The assumed droplet limit of a DigitalOcean account, if the token lacks permission to read the real limit."""
 
 
 def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[Standing]:
-    """Return the state, such as current, changed or missing, of each planned stage on each Kubernetes version.
+    """For each planned stage on each Kubernetes version, return whether a stored result exists and is up to date.
 
-    With ``with_reference``, the results that ship with the lab count as well as the user's own.
+    Each item has a state such as current, changed or missing. If ``with_reference`` is true, the results that ship with
+    the lab are considered as well as the user's own results.
     """
     grid = lab.build_grid(plan.stages)
     standings = []
@@ -38,36 +39,40 @@ def assess_plan(plan: Plan, lab: Lab, *, with_reference: bool = False) -> list[S
 
 
 def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
-    """Return the attempts that `lab run --missing` uses instead of measuring again."""
+    """Return the stored measurements that `lab run --missing` reuses instead of measuring again."""
     return [standing.attempt for standing in standings if standing.attempt and not standing.needs_run]
 
 
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:
-    """Return the up-to-date stored attempts that a comparison of Kubernetes versions can reuse.
+    """Return the stored measurements that are up to date, so that a comparison of Kubernetes versions can reuse them.
 
-    They include the results that ship with the lab. Attempts that this release of the lab would measure differently are
-    left out, because a change in the lab would look like a change in Kubernetes.
+    The results that ship with the lab are included. A measurement is left out if this release of the lab would take it
+    differently, because a change in the lab would then look like a change in Kubernetes.
     """
     standings = assess_plan(plan, lab, with_reference=True)
     return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
 
 
 def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
-    """Return the plan without the work that the ``reused`` attempts cover: each one's stage on its version."""
+    """Return the plan without the measurements that ``reused`` already provides.
+
+    For example, a reused measurement of ``cpu`` on v1.37.1 removes that stage for v1.37.1 only.
+    """
     return _drop_idle(replace(plan, reused=frozenset((attempt.cell, attempt.stage) for attempt in reused)))
 
 
 def _drop_idle(plan: Plan) -> Plan:
-    """Return the plan without the Kubernetes versions that have no stage left to run, and the stages left unused."""
+    """Return a copy of the plan that omits versions with no stage left to run, and stages that no version needs."""
     cells = tuple(cell for cell in plan.cells if plan.select_stages(cell))
     needed = {stage.name for cell in cells for stage in plan.select_stages(cell)}
     return replace(plan, cells=cells, stages=tuple(stage for stage in plan.stages if stage.name in needed))
 
 
 def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
-    """Return the plan with as many nodes at a time as were requested, or else as the machine or account allows.
+    """Return a copy of the plan that says how many nodes run at a time.
 
-    ``used_mib`` is the memory that a local node takes, if it does not use all that it has.
+    The number is ``requested`` (``--parallel``) if given, or else as many as fit. A cloud account's limit can reduce
+    either. ``used_mib`` is the memory that one local node is expected to use; the default is the node's full size.
     """
     if not lab.provider.several:
         return plan
@@ -91,7 +96,10 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
 
 
 def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
-    """Return how many local nodes fit in parallel. With over two virtual CPUs per CPU, they would starve each other."""
+    """Return how many local nodes of this size can run at once on this machine; at least one.
+
+    The limits are the available memory and two virtual CPUs per real CPU. With more, the nodes would starve each other.
+    """
     import psutil
 
     available_mib = int(psutil.virtual_memory().available >> 20)
@@ -103,8 +111,9 @@ def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
 def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
     """Split a plan into one or two plans that run one after the other.
 
-    A stage such as ``cpu`` needs dedicated cores for each local node. If there are too few for all parallel nodes, the
-    first plan has the stages that can share cores, and the second runs the rest on fewer nodes at a time.
+    A stage such as ``cpu`` needs dedicated cores for each local node. If this machine has too few cores for all
+    parallel nodes, there are two plans. The first has the stages that can share cores. The second has the other stages,
+    and runs fewer nodes at a time.
     """
     parallel = min(plan.parallel, len(plan.cells))
     if parallel <= 1:

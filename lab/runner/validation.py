@@ -1,4 +1,4 @@
-"""Checks before any node starts: what a plan cannot do, and what the user should know about it."""
+"""Check a planned run before any node starts: reject what cannot work, and collect warnings for the user."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from lab.stages.cpu import loads
 
 
 def choose_distro(provider: type[Provider], requested: str | None = None) -> str:
-    """Return the requested distribution, or the default for a provider."""
+    """Return the requested Kubernetes distribution. The default is ``upstream`` for local nodes, otherwise ``k3s``."""
     if requested:
         return requested
     return "upstream" if provider.is_local else "k3s"
@@ -54,7 +54,7 @@ def check_provider(provider: type[Provider], distro: str, experiment: Experiment
 
 
 def validate(plan: Plan, lab: Lab) -> None:
-    """Raise UsageError if a plan has invalid settings or claims, or a release that does not exist."""
+    """Raise UsageError for an invalid setting, an invalid claim in CLAIM.md, or a nonexistent Kubernetes release."""
     validate_settings(plan, lab)
     require_releases(plan, lab)
 
@@ -71,9 +71,10 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 
 
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
-    """Return the download error of each Kubernetes version that the lab does not know and cannot download.
+    """Check that the needed Kubernetes releases can be downloaded, and return any errors by version.
 
-    The versions checked are that of ``cell`` and those to which the experiment's steps upgrade it.
+    The needed releases are the version of ``cell`` and every version to which the experiment upgrades the cluster.
+    Releases that the lab already knows are not checked.
     """
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):
@@ -88,7 +89,10 @@ def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, Downl
 
 
 def validate_settings(plan: Plan, lab: Lab) -> None:
-    """Raise UsageError with all invalid settings and claims, which would otherwise fail after minutes on a node."""
+    """Raise one UsageError that lists every invalid setting and every invalid claim in CLAIM.md.
+
+    Without this check, these mistakes would show only after minutes of work on a node.
+    """
     experiment = lab.experiment
     checks = _list_checks(plan, lab)
     errors = list(experiment.misnamed)
@@ -107,7 +111,7 @@ def validate_settings(plan: Plan, lab: Lab) -> None:
 
 
 def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
-    """List the checks that apply to a plan. Each raises UsageError."""
+    """Return the checks that apply to a plan, as functions that raise UsageError if they find a problem."""
     experiment = lab.experiment
     node = experiment.node if lab.provider.name == "local" else None
     checks: list[Callable[[], object]] = [
@@ -144,9 +148,9 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
 
 
 def _check_locked_gates(cell: Cell, component: str, experiment: Experiment) -> None:
-    """Raise UsageError if a component would get a locked feature gate with a value other than the locked one.
+    """Raise UsageError if the run would change a feature gate of ``component`` that Kubernetes locks to its default.
 
-    For the kubelet, this includes ``featureGates`` in the experiment's ``[kubelet]`` table.
+    For the kubelet, the ``featureGates`` in the experiment's ``[kubelet]`` table are checked too.
     """
     configured = experiment.kubelet.get("featureGates") if component == "kubelet" else None
     effective = (configured if isinstance(configured, dict) else {}) | cell.select_gates(component)
@@ -180,8 +184,8 @@ def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
 def prepare_images(plan: Plan, lab: Lab) -> None:
     """Fetch the container images once, before the child processes for the nodes start.
 
-    Raise UsageError if the experiment asks for real images or kernel parameters on k3s, which supports neither in the
-    lab.
+    Raise UsageError if the experiment asks for real images or kernel parameters on k3s. The lab supports both only with
+    upstream Kubernetes.
     """
     if any(cell.distro != "upstream" for cell in plan.cells):
         problem = "need upstream Kubernetes on a local node: use --provider local, without k3s"
@@ -217,7 +221,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
 
 
 def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
-    """Return the planned stages, plus the experiment's default stages and those that its claims name."""
+    """Return the planned stages, the experiment's default stages, and the stages that CLAIM.md names."""
     claimed = lab.claims.stages
     names = [*list_default_names(lab.experiment, claimed), *claimed]
     stages = {name: by_name[name] for name in names if name in by_name}
@@ -226,7 +230,10 @@ def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
 
 
 def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if the pod that competes for CPU in the cpu stage has fewer busy processes than CPUs."""
+    """Return a warning if the neighbour in the ``cpu`` stage has fewer busy processes than the node has CPUs.
+
+    The neighbour is the pod that competes with the measured pods for CPU time.
+    """
     if not any(stage.name == "cpu" for stage in plan.stages):
         return []
     neighbour = loads.select_neighbour(lab.experiment)
@@ -237,10 +244,10 @@ def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if this run's inputs differ from those of the stored results of other versions.
+    """Return a warning if the stored results of other Kubernetes versions were measured with different inputs.
 
-    That happens after editing a manifest, for example. `lab summary` would then refuse to show the old and the new
-    results in one table.
+    That happens if a manifest has been edited since, for example. `lab summary` would then refuse to show the old and
+    the new results in one table.
     """
     if not plan.cells or plan.options.quick:
         return []
@@ -276,7 +283,10 @@ def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt
 
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:
-    """Return the error message for a CLAIM.md that is not committed to Git; empty if it is, or with ``--quick``."""
+    """Return an error message if CLAIM.md has changes that are not committed to Git.
+
+    Return an empty string if the file is committed, or if the run uses ``--quick``.
+    """
     if plan.options.quick or lab.claims.state == "clean":
         return ""
     return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"
