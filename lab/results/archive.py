@@ -1,4 +1,4 @@
-"""Read and write ``attempts.tar.xz``, which holds the files of many attempts under their usual paths.
+"""Read and write ``attempts.tar.xz``, which holds the files of many attempts (stored measurements of a stage).
 
 The experiments in ``experiments/`` ship their results in this form, and `tar -xf` restores the folders. The lab reads
 an archive in memory, so it needs no cache and writes nothing. Only ``scripts/pack.py`` writes archives.
@@ -19,7 +19,10 @@ Files = Mapping[str, bytes]
 
 
 def read_files(archive: Path) -> Files:
-    """Return the files of an archive, or none if it does not exist. Raise ResultsError if it is damaged."""
+    """Return the contents of an archive's files by path, or an empty dict if the archive does not exist.
+
+    Raise ResultsError if the archive is damaged.
+    """
     try:
         return _unpack(archive.read_bytes())
     except (FileNotFoundError, NotADirectoryError):
@@ -50,7 +53,11 @@ def _unpack(compressed: bytes) -> Files:
 
 
 def group_by_attempt(files: Files) -> dict[str, Files]:
-    """Return the files of each attempt by its folder, such as ``upstream-v1.37.1/steps/0001-7c1e09ab``."""
+    """Group an archive's files by the folder of their attempt (one stored measurement of a stage).
+
+    A key is a folder such as ``upstream-v1.37.1/steps/0001-7c1e09ab``. Its value maps paths within that folder, such as
+    ``raw/pods.json``, to their contents.
+    """
     attempts: dict[str, dict[str, bytes]] = {}
     for path, content in files.items():
         parts = path.split("/")
@@ -61,7 +68,7 @@ def group_by_attempt(files: Files) -> dict[str, Files]:
 
 
 def pack(files: Files) -> bytes:
-    """Return an archive. It has no times or owners, so the same files always give the same bytes."""
+    """Return ``files`` as a tar.xz archive without times or owners, so the same files always give the same bytes."""
     import lzma
     import tarfile
 

@@ -28,7 +28,10 @@ class CachedStore(Store):
         return self._attempts[folder]
 
     def read(self, attempt: Attempt, claims: ClaimFile) -> Reading:
-        """Return an attempt with its verdicts. The claims must be the same in every call."""
+        """Return a stored measurement with its verdicts on the claims in CLAIM.md, computing them only once.
+
+        ``claims`` must be the same in every call, because the cache is keyed only by the attempt's path.
+        """
         if attempt.path not in self._readings:
             self._readings[attempt.path] = read(attempt, claims)
         return self._readings[attempt.path]

@@ -1,12 +1,12 @@
-"""Choose which of the user's stored attempts a report shows, if a stage was measured more than once.
+"""Choose which attempt (stored measurement of a stage) a report shows, if the user has measured a stage repeatedly.
 
-An attempt is preferred first for matching the experiment's current files, then for having the same flags as those of
-the other Kubernetes versions, and only then for being newer. For example, a user measures ``cpu`` with three
-repetitions on two versions.
+Attempts that match the experiment's current files are preferred. The next criterion is that all Kubernetes versions in
+a table were measured with the same flags. Only then does the newest attempt win.
 
-If the user then edits a pod and repeats one version, the table mixes different inputs until the edit is undone or the
-other version is repeated too. If the user instead repeats one version with ``--reps 1``, the table keeps the three
-repetitions, which both versions have.
+For example, a user has measured ``cpu`` with three repetitions on two versions. If the user measures one version again
+with ``--reps 1``, the table keeps the older attempts, because both have three repetitions. If the user instead edits a
+pod and measures one version again, the versions have different inputs. The summary then refuses to mix them until the
+edit is undone or the other version is measured again too.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Stored = TypeVar("Stored", bound=Attempt)
 
 @dataclass(frozen=True, eq=False)
 class Candidate(Generic[Stored]):
-    """A stored attempt that a report could show, with its cached comparison against the experiment's current files."""
+    """A stored measurement that a report could show, and how it differs from the experiment's current files."""
 
     attempt: Stored
     experiment: Experiment
@@ -42,7 +42,7 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def flags(self) -> tuple[object, ...]:
-        """The attempt's values of the inputs that ``--order`` and ``--reps`` set; None for one that it lacks."""
+        """The values of ``--order`` and ``--reps`` that the attempt recorded, with None for each unrecorded value."""
         return tuple(self.attempt.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
     @cached_property
@@ -66,10 +66,12 @@ class Candidate(Generic[Stored]):
 
 
 def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
-    """Pick one of the user's attempts for each column of a stage's table. Also return whether their inputs differ.
+    """Pick one of the user's attempts (stored measurements) for each column of a stage's table.
 
-    ``cells`` has one list for each Kubernetes version with its feature gates, sorted by :func:`rank`. A list with only
-    results that ship with the lab is skipped.
+    Return a pair: the picked attempts, and a flag that is True if their inputs, such as a manifest, differ.
+
+    ``cells`` has one list of attempts for each Kubernetes version with its feature gates. Each list is sorted by
+    :func:`rank`. A list is skipped if all of its attempts ship with the lab.
     """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
     fitting = [list_samples(ranked) for ranked in cells]
@@ -82,10 +84,10 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 
 
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
-    """Return the user's newest attempt for each combination of ``--reps`` and ``--order``.
+    """Return the user's newest attempt (stored measurement) for each combination of ``--reps`` and ``--order``.
 
-    ``ranked`` has the attempts of one stage and Kubernetes version, newest first. Only those that match the
-    experiment's current files are considered or, if none does, those with the same files as the newest.
+    ``ranked`` has the attempts of one stage and Kubernetes version, newest first. Only attempts that match the
+    experiment's current files are considered. If none matches, the files of the newest attempt serve as the standard.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)
@@ -102,9 +104,10 @@ def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[St
 
 
 def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
-    """Return one attempt from each list in ``cells``, such that all have the same inputs and flags.
+    """Pick one stored measurement from each list in ``cells``, so that all have the same inputs and flags.
 
-    The set with the newest attempt is preferred. Return an empty list if there is no such set.
+    If several selections are possible, return the one that contains the newest measurement. If none is possible, return
+    an empty list.
     """
     for newest in sorted(chain.from_iterable(cells), key=lambda candidate: rank(candidate.attempt)):
         table = [sample for samples in cells for sample in samples if not sample.compare(newest)]
@@ -114,14 +117,15 @@ def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Can
 
 
 def rank(attempt: Attempt) -> tuple[bool, float, int]:
-    """Return a sort key that puts the user's attempts before those that ship with the lab, and the newest first."""
+    """Return a sort key for stored measurements: the user's own before those that ship with the lab, newest first."""
     return attempt.is_reference, -attempt.started_unix, -attempt.number
 
 
 def get_facts(attempt: Attempt) -> Facts:
-    """Return the type of an attempt's node as sorted pairs, such as ``("provider", "local")`` and ``("vcpus", "2")``.
+    """Return the type of node that an attempt ran on, as sorted pairs such as ``("provider", "local")``.
 
-    Attempts can share a table only if these are equal, so a missing fact matches only a missing fact.
+    Attempts (stored measurements) can share a table only if all their pairs are equal. A missing pair is not a
+    wildcard.
     """
     return tuple(sorted(attempt.environment.must_agree.items()))
 
@@ -135,17 +139,20 @@ def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:
 
 
 def get_sort_key(cell: Cell) -> tuple[object, ...]:
-    """Return a key that sorts cells by version, then by feature gates."""
+    """Return a key that sorts cells (configurations under test) by Kubernetes version, then by feature gates."""
     return Version.parse(cell.version), cell.changes, cell.distro
 
 
 def get_position(attempt: Attempt) -> tuple[object, ...]:
-    """Return a key that sorts attempts by cell and stage."""
+    """Return a key that sorts stored measurements by Kubernetes version, then by feature gates, then by stage."""
     return get_sort_key(attempt.cell), attempt.stage
 
 
 def format_attempt(attempt: Attempt) -> str:
-    """Return a name such as ``upstream-v1.36.5 kernel attempt 2-7c1e09ab``. Stored summaries depend on its form."""
+    """Return the display name of a stored measurement, such as ``upstream-v1.36.5 kernel attempt 2-7c1e09ab``.
+
+    Stored summaries depend on the form of this name.
+    """
     _, _, suffix = attempt.path.name.partition("-")
     name = f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}"
     if not suffix:

@@ -1,10 +1,10 @@
-"""Say whether two stored attempts are comparable, and what besides Kubernetes could explain a difference.
+"""Say whether two stored measurements are comparable, and what besides Kubernetes could explain a difference.
 
-Whoever shows two attempts side by side prints what :func:`contrast` returns. For example, for a ``cpu`` attempt of a
-local node and one of a busy droplet, it could have:
+Code that shows two measurements side by side also prints the texts that :func:`contrast` returns. For example, if
+``cpu`` was measured on a local node and on a busy droplet, the returned Contrast could have these fields:
 
-* ``environment``: ``provider (local / digitalocean)``, so they may not share a table
-* ``circumstances``: ``containerd (2.1.9 / 2.2.0)``, which alone would not separate them
+* ``environment``: ``provider (local / digitalocean)``, so the measurements cannot share a table
+* ``circumstances``: ``containerd (2.1.9 / 2.2.0)``, which alone would not prevent a shared table
 * ``disturbances``: ``cpu on v1.37.1+k3s1: CPU steal time was 15%, ...``
 """
 
@@ -23,9 +23,9 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
-"""The recorded properties of a node that may differ between the attempts in one table; reports then say so.
+"""The properties of a node that may differ between the columns of one result table. Reports mention any difference.
 
-They do differ between k3s releases, and between droplets.
+For example, k3s releases bundle different versions of containerd, and droplets have different CPU models.
 """
 PARAMETER = "param/"
 MAX_VALUE_CHARS = 40
@@ -43,18 +43,18 @@ class Contrast:
     environment: tuple[str, ...] = ()
     release: tuple[str, ...] = ()
     circumstances: tuple[str, ...] = ()
-    """Differences that do not keep attempts from sharing a table."""
+    """The differences that still allow two measurements to share a table, such as ``containerd (2.1.9 / 2.2.0)``."""
     disturbances: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    """The warnings attached to the attempts' verdicts, each as ``claim ID on VERSION: warning``."""
+    """The warnings on the verdicts of the claims in CLAIM.md, each as ``claim ID on VERSION: warning``."""
 
     @property
     def is_comparable(self) -> bool:
-        """Whether the attempts may share a table."""
+        """Whether the two measurements may share a table: their inputs, node and way of measuring are the same."""
         return not (self.inputs or self.environment or self.release)
 
     def list_differences(self) -> list[str]:
-        """Return everything that differs, except Kubernetes."""
+        """Return a text such as ``engine (user-mode / kvm)`` for each difference other than Kubernetes itself."""
         # The lab's own kernel is both software and a part of the environment.
         return list(dict.fromkeys([*self.circumstances, *self.environment, *self.inputs, *self.release]))
 
@@ -81,7 +81,10 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
 
 
 def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
-    """Return what differs between two attempts except Kubernetes and the number of nodes that ran beside them."""
+    """Return texts such as ``containerd (2.1.9 / 2.2.0)`` for what else could explain why two measurements differ.
+
+    The texts mention neither Kubernetes itself nor the number of nodes that ran in parallel.
+    """
     differences = contrast(first, second, experiment)
     return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()
 
@@ -96,7 +99,10 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
 
 
 def list_doubts(attempt: Reading) -> Contrast:
-    """Return a Contrast with only one attempt's disturbances, such as CPU steal time, and its verdicts' warnings."""
+    """Return the reasons to doubt one stored measurement, as a Contrast that lists no differences.
+
+    The reasons are disturbances, such as CPU steal time, and the warnings on the measurement's verdicts.
+    """
     causes = [attempt.problem]
     if attempt.observation is not None:
         causes.append(by_name[attempt.stage].describe_disturbance(attempt.observation))
@@ -124,7 +130,10 @@ def get_parameters(attempt: Attempt) -> dict[str, str]:
 
 
 def format_changes(old: Mapping[str, object], new: Mapping[str, object], names: Iterable[str]) -> list[str]:
-    """Return a text such as ``engine (user-mode / kvm)`` for each of the names whose values differ."""
+    """Return a text such as ``engine (user-mode / kvm)`` for each key in ``names`` whose value has changed.
+
+    The value from ``old`` comes first, and the value from ``new`` second.
+    """
     texts = []
     for name in names:
         before = str(old.get(name, NOT_RECORDED))
@@ -146,10 +155,10 @@ def _format_software(first: Attempt, second: Attempt) -> list[str]:
 
 
 def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
-    """Return a text such as ``steps: nodes in parallel (1 / 2)`` if that number differs between two attempts.
+    """Return ``["steps: nodes in parallel (1 / 2)"]`` or similar if two measurements differ in that number of nodes.
 
-    Parallel nodes slow each other down. That matters only for durations, so the list is empty unless both attempts
-    measured some.
+    Parallel nodes slow each other down, which affects only durations. The list is therefore empty unless both
+    measurements include a duration.
     """
     name = f"{first.stage}: nodes in parallel"
     old, new = (

@@ -1,6 +1,6 @@
-"""Arrange the stored attempts by node type, cell (Kubernetes version with feature gates) and stage, for all reports.
+"""Arrange the stored measurements by node type, cell (Kubernetes version with feature gates) and stage, for reports.
 
-:func:`build_grid` takes what the experiment asks for and all attempts, so a gap is an entry too. For example, a user
+The grid also has an entry for each stage that the experiment asks for but that was not measured. For example, a user
 interrupts a local run of ``class`` and ``cpu``, and then measures ``class`` of one version on a droplet:
 
 ========  =======  =======  =========
@@ -11,7 +11,7 @@ local     v1.37.1  CURRENT  CURRENT
 droplet   v1.37.1  CURRENT  ELSEWHERE
 ========  =======  =======  =========
 
-Only the MISSING entry needs a run.
+Only the MISSING entry needs a run. ELSEWHERE means that another node type covers that stage and version.
 """
 
 from __future__ import annotations
@@ -45,11 +45,11 @@ from lab.stages import by_name, list_default_names
 
 @dataclass(frozen=True, kw_only=True)
 class ResultGrid(Generic[Stored]):
-    """The stored attempts by node type, cell (Kubernetes version with feature gates) and stage.
+    """All attempts (stored measurements), arranged by node type, Kubernetes version with feature gates, and stage.
 
-    Each such combination is an entry, for which reports show one attempt: the ``chosen`` one. The others are in
+    Reports show one attempt for each such combination, and ``chosen`` lists these attempts. The other attempts are in
     ``replaced``, ``set_aside``, ``invalid`` or ``unknown``. ``stages`` names the experiment's stages, and is None if
-    its files cannot be read.
+    the experiment's files cannot be read.
     """
 
     experiment: Experiment
@@ -57,12 +57,15 @@ class ResultGrid(Generic[Stored]):
     read: Callable[[Stored], Reading]
     """The function that parses and judges an attempt. It is slow, so it is called only when verdicts are needed."""
     candidates: Mapping[tuple[Facts, str, Cell], Sequence[Candidate[Stored]]]
-    """The valid attempts for each node type, stage and cell: the user's own first, and of those the newest."""
+    """The valid measurements for each node type, stage and cell (Kubernetes version with feature gates).
+
+    Each list starts with the user's own measurements, newest first. Measurements that ship with the lab follow.
+    """
     winners: Sequence[Candidate[Stored]]
     mixed: Sequence[Sequence[Candidate[Stored]]]
-    """Sets of the user's attempts that belong in one table but have different inputs. Reports refuse these.
+    """Sets of the user's measurements that belong in one table but have different inputs, so reports refuse them.
 
-    This happens if a manifest is edited and only some Kubernetes versions are measured again.
+    Such a set arises if the user edits a manifest and then measures only some of the Kubernetes versions again.
     """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
@@ -72,16 +75,22 @@ class ResultGrid(Generic[Stored]):
     """
     invalid: tuple[Stored, ...]
     unknown: tuple[Stored, ...]
-    """Attempts of stages that this release does not have."""
+    """The stored measurements of stages that this release of the lab does not have."""
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The attempt selected for each node type, stage and cell: the user's own first, and of those the newest."""
+        """The one stored measurement that reports show for each node type, stage and Kubernetes configuration.
+
+        The user's own measurements are listed first, from newest to oldest.
+        """
         return tuple(winner.attempt for winner in self.winners)
 
     @property
     def trials(self) -> list[Stored]:
-        """The user's attempts that match the current files, but are not shown as ``--reps`` or ``--order`` differ."""
+        """The user's up-to-date measurements that reports omit because they used another ``--reps`` or ``--order``.
+
+        An example is a run of one version with ``--reps 1``, if the table shows three repetitions for all versions.
+        """
         trials = []
         for winner in self.winners:
             for sample in list_samples(self.candidates[winner.key]):
@@ -122,10 +131,10 @@ class ResultGrid(Generic[Stored]):
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """The state, such as current or missing, of each stage on each version and node type that the user measured.
+        """The state, such as CURRENT or MISSING, of each stage on each version and node type that the user measured.
 
-        For a stage and Kubernetes version, ``needs_run`` is set on at most one node type, and on none if some node type
-        already has a usable result.
+        Each stage needs only one result for each Kubernetes version. ``needs_run`` is therefore set for at most one
+        node type, and is not set at all if any node type already has a usable result.
         """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
@@ -142,9 +151,10 @@ class ResultGrid(Generic[Stored]):
         return standings
 
     def find_better_kinds(self) -> dict[Facts, Facts]:
-        """Map each node type on which a stage failed to another one on which the same stage and version succeeded.
+        """Map each node type on which a stage failed to a node type on which that stage succeeded.
 
-        Both types are of the same provider, for example two droplet sizes.
+        The success must be with the same Kubernetes version and provider. For example, a small droplet size could map
+        to a larger one.
         """
 
         def identify(standing: Standing) -> tuple[object, ...]:
@@ -169,11 +179,13 @@ class ResultGrid(Generic[Stored]):
     def look_up(
         self, cell: Cell, stage: str, plan: Callable[[], Identity], *, with_reference: bool = False
     ) -> Standing:
-        """Return whether a stage on one Kubernetes version has an up-to-date result, as a Standing with that attempt.
+        """Return a Standing that says whether a stage has an up-to-date result on one Kubernetes version.
 
-        ``plan`` returns what a new run would measure. It is called only if there are attempts to compare, because it
-        may query the provider. An attempt with the same flags is preferred. With ``with_reference``, the results that
-        ship with the lab count too.
+        The Standing includes the attempt (stored measurement), if there is one. An attempt with the same flags as the
+        planned run is preferred. With ``with_reference``, attempts that ship with the lab count too.
+
+        ``plan`` returns what a new run would measure. Calling ``plan`` may query the provider, so it is called only if
+        there are attempts to compare.
         """
         winners = [winner for winner in self.winners if winner.key[1:] == (stage, cell)]
         winners = [winner for winner in winners if with_reference or not winner.attempt.is_reference]
@@ -188,7 +200,10 @@ class ResultGrid(Generic[Stored]):
         return assess(self.read(best.attempt), best.identity, compare(best.identity, planned))
 
     def find_previous(self, attempt: Stored) -> Stored | None:
-        """Return the user's previous attempt with the same node type, stage and Kubernetes setup, or None."""
+        """Return the user's last measurement before ``attempt``, or None if there is none.
+
+        Only measurements with the same node type, stage, Kubernetes version and feature gates count.
+        """
         candidates = self.candidates.get(get_choice_key(attempt), ())
         earlier = (other.attempt for other in candidates if rank(other.attempt) > rank(attempt))
         return next((other for other in earlier if not other.is_reference), None)
@@ -200,7 +215,7 @@ def build_grid(
     claimed: Sequence[str] = (),
     read: Callable[[Stored], Reading] = lambda attempt: cast(Reading, attempt),
 ) -> ResultGrid[Stored]:
-    """Arrange attempts by node type, Kubernetes version and stage, and select the one to show for each.
+    """Arrange stored measurements by node type, Kubernetes version and stage, and select one for each combination.
 
     ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses and judges an attempt, and can be omitted
     if the attempts are already Reading objects.
@@ -255,10 +270,11 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the inputs that keep ``reference``, an attempt that ships with the lab, out of the reports.
+    """Return the names of the inputs, such as ``manifest/web``, that keep ``reference`` out of the reports.
 
-    These are the inputs in which it differs from the selected attempts (``winners``) of the same stage and node type.
-    If the user has any results, inputs that were edited since it was measured count too.
+    ``reference`` is a measurement that ships with the lab, and ``winners`` are the measurements that reports show. An
+    input is listed if it differs between ``reference`` and a winner of the same stage and node type. If any winner is
+    the user's own, the inputs that were edited after ``reference`` was measured are listed too.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

@@ -1,6 +1,6 @@
-"""Import the attempts that another machine has stored.
+"""Import attempts (stored measurements of a stage) from another machine's results folder.
 
-:func:`plan_import` writes nothing, so a caller can still cancel before :func:`store_offers` copies them.
+:func:`plan_import` writes nothing, so a caller can still cancel before :func:`store_offers` copies the attempts.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from lab.results.store import Attempt, Store
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
-    """An attempt from another results folder that is proposed for import.
+    """An attempt (one stored measurement of a stage) that could be imported from another results folder.
 
-    ``attempt.is_counted`` says whether it is valid under the local CLAIM.md. ``prior`` has the claims that existed when
-    it started, and ``is_new`` is false if the local store already has it.
+    ``attempt.is_counted`` says whether the attempt is valid under the local CLAIM.md. ``prior`` identifies the claims
+    in CLAIM.md that existed when the attempt started. ``is_new`` is False if the local store already has the attempt.
     """
 
     attempt: Attempt
@@ -27,10 +27,11 @@ class Offer:
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
-    """Return an Offer for each attempt to import, which says whether it is valid and not yet among ``known``.
+    """Return an Offer for each stored measurement in ``attempts``. The Offer says whether it is valid and new.
 
-    An attempt is valid only if the local claims are committed and all of them predate it. One that was invalid when it
-    was first imported is new again once it is valid.
+    A measurement is valid only if the local CLAIM.md is committed, and the claims that apply to the measurement were
+    written before it started. A measurement is new if it is not among ``known``. A valid measurement also counts as new
+    if ``known`` has only an invalid copy of it.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}
@@ -47,7 +48,10 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
 
 
 def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> list[Attempt]:
-    """Store and return the new attempts, as part of ``run_id`` if that is given."""
+    """Copy the offered measurements that are new into ``store``, and return the copies.
+
+    If ``run_id`` is given, it replaces the original run ID in each copy.
+    """
     stored = []
     for offer in offers:
         if offer.is_new:

@@ -1,11 +1,12 @@
-"""Work out which claims existed when an old attempt was measured. Storage formats 1 and 2 did not record that.
+"""Work out which claims in CLAIM.md existed when an old attempt (one stored measurement of a stage) started.
 
-The attempts stay unchanged. Their digests go to ``claims.json`` next to them, keyed by the hash of their SHA256SUMS.
-Incomplete history never makes a wrong answer permanent: a verified entry lists only claims that provably existed and
-can grow later, and an assumed entry is replaced as soon as there is evidence.
+Storage formats 1 and 2 did not record this, and a stored attempt is never changed. The digests of the claims therefore
+go into a ``claims.json`` next to the attempt's folder, keyed by the hash of the attempt's SHA256SUMS.
 
-The evidence is the attempt's ``verdict.json`` or the Git history. Without either, the oldest known claims are assumed,
-and the entry has ``"assumed": true``, which detects only later edits. Deleting an entry makes the lab compute it again.
+The evidence is the attempt's ``verdict.json`` or the Git history. An entry that is based on evidence lists only claims
+that provably existed, and can grow later. Without evidence, the oldest known claims are assumed, and the entry has
+``"assumed": true``. Such an entry detects only later edits of CLAIM.md, and is replaced as soon as there is evidence.
+If you delete an entry, the lab computes it again.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _LATE = (
     "the claim was not committed before this attempt started",
     "the claim was written in this form after the measurement",
 )
-"""The reasons in an old ``verdict.json`` (format 1) which show that a claim was written after the measurement."""
+"""The phrases with which an old ``verdict.json`` says that a claim in CLAIM.md was written after the measurement."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +43,15 @@ class PriorClaims:
 
 
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
-"""The result if nothing shows which claims existed when an attempt started. It is never written to a file."""
+"""What :func:`find_prior_claims` returns if it cannot even guess which claims CLAIM.md had before a measurement.
+
+This happens if the Git history of CLAIM.md begins only after the measurement, and there is no other evidence. The value
+lists no claims, and is never written to ``claims.json``.
+"""
 
 
 def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
-    """Return the claims that existed when the attempt started, without writing anything."""
+    """Return the digests of the claims in CLAIM.md that existed when a stored measurement started. Write nothing."""
     if attempt.claim_digests is not None:
         return PriorClaims(attempt.claim_digests)
     current = file.select_digests(attempt.stage, attempt.cell)
@@ -84,9 +89,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """Write to ``claims.json`` which claims existed at the start of each old attempt that did not record them.
+    """Write to ``claims.json`` which claims in CLAIM.md existed when each old measurement started.
 
-    An answer without evidence is written only with ``store_assumed``.
+    Measurements that recorded this themselves are skipped. If there is no evidence and the claims are only assumed,
+    they are written only with ``store_assumed``.
     """
     for attempt in attempts:
         prior = find_prior_claims(attempt, file)
@@ -95,10 +101,10 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
-    """Record in the ``claims.json`` next to an attempt's folder which claims existed when it started.
+    """Write ``prior``, the claims that CLAIM.md had when a measurement started, to ``claims.json``.
 
-    Nothing is written if the attempt records them itself, if they are undetermined, or if the attempt is in
-    ``_reference/`` or in an archive.
+    That file is next to the measurement's folder. Nothing is written if the measurement recorded the claims itself, if
+    ``prior`` is ``_UNDETERMINED``, or if the measurement is in ``_reference/`` or in an archive.
     """
     if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return

@@ -1,28 +1,29 @@
-"""Read an old attempt by the rules under which it was measured, so that its verdicts stay.
+"""Read an old attempt (one stored measurement of a stage) by the rules of its time, so that its verdicts do not change.
 
-Parsers see only raw output. Each rule that applies is therefore added to it as a key of :class:`OldRule`.
+Parsers see only raw output. Each :class:`OldRule` that applies is therefore added to the raw output as an extra key.
 
-These rules apply. Where the current rule would give another verdict, :mod:`lab.results.reading` can add a warning.
+Where today's rule would give another verdict, :mod:`lab.results.reading` can add a warning. The old rules, by release
+of the lab, are:
 
-* Up to 0.4.0, a ``log_tail`` of exactly 50 lines counts as the whole log. From then until 0.8.0, which records whether
-  lines were dropped, it counts as cut.
+* Up to 0.4.0, a ``log_tail`` of exactly 50 lines counts as the whole log. In later releases before 0.8.0, such a tail
+  counts as truncated. From 0.8.0 on, an attempt records whether lines were dropped.
 * Up to 0.4.0, a Secret's value was stored as a plain ``***``. Asterisks count as text only if the unchanged manifests
   show that the experiment had no Secret.
 * Before 0.8.0, ``restarts`` in the steps stage was the ``restartCount``, which counts an eviction as a restart.
-* Before 0.9.0, the steps stage had only snapshots. Its events lack brief states, and a container that never started has
-  0 restarts.
+* Before 0.9.0, the steps stage saw the pods only at the end of each step. It therefore missed brief states, and a
+  container that never started has 0 restarts.
 
 Other differences need no rule here, because the attempt simply lacks the data:
 
-* Before 0.8.0, there are no load samples, so the node counts as not starved. In an attempt of 0.8.0, a period without
-  samples makes the values that a starved node could decide UNKNOWN.
-* A cpu attempt from before 0.9.0 keeps its verdicts, with a warning where the rule for steal time would make one
-  UNKNOWN.
+* Before 0.8.0, there are no load samples, so the node counts as not starved of CPU. If an attempt of 0.8.0 has no
+  samples for a period, the values that CPU starvation could have affected are UNKNOWN.
+* A cpu attempt from before 0.9.0 keeps its verdicts. A verdict gets a warning if today's rule for CPU steal time would
+  make it UNKNOWN.
 * If an attempt does not record which containers a substitution changed, some warnings cover the whole pod.
-* If it does not record the order of its pods, reordering them is not noticed as a change.
+* If an attempt does not record the order of its pods, reordering them is not noticed as a change.
 
 :mod:`lab.results.identity.revisions` decides which old attempts get a table of their own, and
-:mod:`lab.results.migration` recovers the claims of formats 1 and 2.
+:mod:`lab.results.migration` works out which claims in CLAIM.md existed before an attempt of storage format 1 or 2.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from lab.stages.common.admissions.records import read_admissions
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """The releases of the lab that treated stored logs as complete, and did not record what was cut or masked."""
 _REAL_IMAGES = "script/pod_watch.py"
-"""The stamp input that identifies an attempt of releases up to 0.4.0 that has container logs and masked text."""
+"""The input whose hash a measurement of releases up to 0.4.0 recorded if it stored container logs and masked text."""
 _LAST_WITH_WRITTEN_RESTARTS = 5
 """The last revision of the lab (release 0.7.1) in which ``restarts`` was the plain ``restartCount``."""
 _LAST_WITH_ONLY_SNAPSHOTS = 7
@@ -49,10 +50,10 @@ _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
-    """Return an attempt's raw files by name, plus an empty entry for each OldRule that applies to it.
+    """Return the raw files of a stored measurement by name, plus an empty entry for each OldRule that applies.
 
-    These entries tell the parsers to read the output as the release that measured it did. ``folder`` is the
-    experiment's folder.
+    An entry such as ``whole-tails`` tells the parsers to read the files as the lab did at the time of the measurement.
+    ``folder`` is the experiment's folder.
     """
     raw = attempt.raw()
     rules = []
@@ -70,10 +71,10 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
 
 
 def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
-    """Return whether an old attempt may have applied a Secret, so that ``***`` in its output may be a mask.
+    """Return whether an old measurement may have applied a Secret, so that ``***`` in its output may hide a value.
 
-    The attempt records the names of its manifests but not their kinds. The answer is therefore True unless the
-    experiment's files are unchanged and show that none of those manifests is a Secret.
+    A measurement records the names of its manifests but not their kinds. The answer is False only if it had no
+    manifests that could be Secrets, or if those manifests are unchanged today and contain no Secret.
     """
     names = {key.removeprefix("manifest/") for key in attempt.stamp.inputs if key.startswith("manifest/")}
     objects = names.difference(_NOT_OBJECTS, read_admissions(raw))

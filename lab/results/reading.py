@@ -1,4 +1,7 @@
-"""Parse and judge stored attempts. Nothing derived is stored, so parser fixes apply to existing results."""
+"""Parse stored measurements, and judge the claims in CLAIM.md against them.
+
+Parsed values and verdicts are never stored, so a fix in a parser also applies to existing results.
+"""
 
 from __future__ import annotations
 
@@ -18,17 +21,17 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 SUBSTITUTED_KEYS = "substituted_keys"
-"""The key in ``Attempt.extra`` that holds the warnings about settings and policies that the stage did not honour."""
+"""The key in ``Attempt.extra`` for warnings that a stage did not honour some of the user's settings or policies."""
 UNSTARTABLE = "unstartable.txt"
-"""The raw file in which a failed attempt lists the pods that Kubernetes cannot run as they are written."""
+"""The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
-    """A warning to add to a verdict if an old attempt would be judged differently by today's rules.
+    """A warning to add to a verdict if today's rules would judge an old measurement differently.
 
-    It applies to claims that read the value ``name``, such as ``restarts``. ``aspect`` selects the part of the
-    judgement that is compared with and without the old ``rule``.
+    The warning concerns claims in CLAIM.md that use the value ``name``, such as ``restarts``. Each claim is judged with
+    and without the old ``rule``. ``aspect`` selects what to compare in the two judgements, such as the verdict.
     """
 
     rule: OldRule
@@ -82,16 +85,16 @@ class Reading(Attempt):
     problem: str
     judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
-    """Whether there is no record of the claims that existed when the attempt started."""
+    """Whether the lab had to assume which claims CLAIM.md had when the measurement started, for lack of evidence."""
     cause: str = ""
     has_later_claims: bool = False
 
     @property
     def would_fail_again(self) -> bool:
-        """Whether the attempt failed or has an UNKNOWN verdict, and measuring again would not change that.
+        """Whether the stage failed or has an UNKNOWN verdict, and measuring again would not change that.
 
-        That is so if the cause lies in the pods or the claims, such as a pod that cannot start, and not in a temporary
-        condition such as a busy machine.
+        This is True if the cause lies in the pods or in CLAIM.md, for example if a pod cannot start. It is False if the
+        cause is temporary, such as a busy machine.
         """
         if self.is_complete or self.has_later_claims:
             return False
@@ -114,7 +117,10 @@ class Reading(Attempt):
 
     @property
     def exit_code(self) -> int:
-        """The exit code of a run with only this attempt. A failed stage counts as UNKNOWN, even if it has no claims."""
+        """The exit code that a run would have if this were its only measurement.
+
+        A failed stage counts as an UNKNOWN verdict, even if CLAIM.md has no claim about the stage.
+        """
         codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
         if not self.is_complete:
             codes.append(EXIT_UNKNOWN)
@@ -122,7 +128,10 @@ class Reading(Attempt):
 
 
 def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
-    """Parse and judge an attempt. Claims written after it started are UNKNOWN, except in a quick run."""
+    """Parse a stored measurement, and judge the claims in CLAIM.md against it.
+
+    A claim that was written after the measurement started gets the verdict UNKNOWN, unless the run used ``--quick``.
+    """
     stored = {field.name: getattr(attempt, field.name) for field in fields(Attempt)}
     if attempt.stage not in by_name:
         return Reading(**stored, observation=None, view=None, problem="the lab has no such stage", judgements=())
@@ -156,5 +165,5 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
 
 
 def read_all(attempts: Iterable[Attempt], claims: history.ClaimFile) -> list[Reading]:
-    """Parse and judge several attempts."""
+    """Parse each stored measurement, and judge the claims in CLAIM.md against it."""
     return [read(attempt, claims) for attempt in attempts]

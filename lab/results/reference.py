@@ -1,6 +1,6 @@
-"""Tell the attempts that ship with the lab (the reference) from those that the user has measured.
+"""Distinguish the measurements that ship with the lab (the reference) from the user's own measurements.
 
-An attempt belongs to the reference if ``shipped_runs.txt`` lists its run ID, whichever folder it is in.
+A measurement belongs to the reference if ``shipped_runs.txt`` lists its run ID. Its folder does not matter.
 """
 
 from __future__ import annotations
@@ -14,14 +14,15 @@ from lab.core.model import JSON
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key in ``stamp.json`` that marks a copy of a shipped attempt whose run ``shipped_runs.txt`` does not list.
+"""The key in ``stamp.json`` that marks a copy of a measurement that ships with the lab.
 
-Release 0.9.0 set it on whatever ``--add`` imported from ``_reference/``.
+The key is needed only if ``shipped_runs.txt`` does not list the copy's run ID. Release 0.9.0 set the key on everything
+that ``--add`` imported from ``_reference/``.
 """
 
 
 def is_reference(record: JSON) -> bool:
-    """Return whether the attempt with this ``stamp.json`` came with the lab or is a copy of one."""
+    """Return whether a measurement ships with the lab or is a copy of one. ``record`` is its parsed ``stamp.json``."""
     return record["run"] in read_shipped_runs() or bool(record.get(IMPORTED))
 
 
@@ -43,6 +44,6 @@ def is_in_folder(path: Path) -> bool:
 
 @cache
 def read_shipped_runs() -> frozenset[str]:
-    """Return the run IDs in ``shipped_runs.txt``: the runs whose results any release of the lab has included."""
+    """Return the IDs of all runs whose results have shipped with any release of the lab, from ``shipped_runs.txt``."""
     lines = Path(__file__).with_name("shipped_runs.txt").read_text(encoding="utf-8").splitlines()
     return frozenset(line for line in lines if not line.startswith("#"))

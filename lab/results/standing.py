@@ -25,20 +25,23 @@ class State(StrEnum):
     """
 
     ELSEWHERE = "elsewhere"
-    """This node type has no attempt, but the same stage and version have one, or will get one, on another type."""
+    """The stage was not measured on this node type, but another node type covers it for this Kubernetes version.
+
+    The other node type either has a result already, or will get one from the next run.
+    """
     REMOVED = "removed"
     """The stage was measured, but is not among the experiment's current stages."""
     MISSING = "missing"
     CHANGED = "changed"
     FAILED = "failed"
-    """The stage had a problem, or a verdict is UNKNOWN."""
+    """The stage ended with a problem, or a claim in CLAIM.md got the verdict UNKNOWN."""
     OTHER_RELEASE = "other-release"
     CURRENT = "current"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """The state of one stage on one Kubernetes version, such as current or missing, with the attempt it is based on."""
+    """The state of one stage on one Kubernetes version, such as CURRENT, and the stored measurement if there is one."""
 
     kind: Facts = ()
     """The node type, as pairs such as ``("provider", "local")``. Empty for a planned stage without an attempt."""
@@ -55,10 +58,10 @@ class Standing:
     It can be true even if ``state`` is CHANGED or FAILED, which take precedence over OTHER_RELEASE.
     """
     needs_run: bool = True
-    """Whether a usable result is lacking and a new run could give one. ``--missing`` measures exactly these."""
+    """Whether the stage lacks a usable result and a new run could give one. ``--missing`` runs only such stages."""
 
     def explain(self, experiment: Experiment) -> str:
-        """Return the state in a few words."""
+        """Return the state in a few words, such as ``not measured yet`` or ``changed: manifests/pod.yaml.j2``."""
         if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims and not self.attempt.problem:
             return "a claim is new or has changed"
         if self.state is State.CHANGED and self.attempt:
@@ -72,9 +75,9 @@ class Standing:
 
 
 def assess(attempt: Reading, identity: Identity, difference: IdentityDifference) -> Standing:
-    """Return the state of a stored attempt, such as CURRENT, CHANGED or FAILED, and whether it needs a new run.
+    """Return a Standing with the state of a stored measurement, such as CHANGED, and whether it needs a new run.
 
-    ``difference`` says how the attempt differs from what a run would measure now.
+    ``difference`` says how the stored measurement differs from what a run would measure now.
     """
     has_other_release = bool(difference.release or difference.setup)
     if difference.inputs:

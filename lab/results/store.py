@@ -1,4 +1,4 @@
-"""Store attempts atomically, immutably and with checksums.
+"""Store attempts (measurements of one stage on one Kubernetes version) atomically, immutably and with checksums.
 
 ::
 
@@ -6,14 +6,16 @@
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
     results/<cell>/.gitignore        makes Git take whole attempts
     results/_runs/<run>/*.json       the duration of each phase, per cell
-    results/_smoke/...               the same for quick runs, which no summary includes
-    results/_reference/...           the same for what comes with the lab, see :mod:`lab.results.reference`
+    results/_smoke/...               the same layout for quick runs, which no summary includes
+    results/_reference/...           the same layout for shipped results, see :mod:`lab.results.reference`
     results/_reference/attempts.tar.xz   the same paths in one file, see :mod:`lab.results.archive`
 
-The token is random, so no two people write the same path. Up to 0.8.0, the name was only the number.
+A cell is a Kubernetes version with its feature gates, such as ``upstream-v1.37.1``. The token is random, so no two
+people write the same path. Attempt folders from releases up to 0.8.0 have no token.
 
 Only raw output is stored; values and verdicts are computed on every read. An attempt consists of the files listed in
-``SHA256SUMS``. Format 1 also has ``observation.json`` and ``verdict.json``; format 3 adds the claim digests.
+``SHA256SUMS``. Storage format 1 also has ``observation.json`` and ``verdict.json``. Format 3 records the digests of the
+claims in CLAIM.md.
 """
 
 from __future__ import annotations
@@ -56,9 +58,11 @@ _GITIGNORE = """\
 !/*/[0-9]*/raw/
 !/*/[0-9]*/raw/[A-Za-z0-9]*
 """
-"""The content of ``<cell>/.gitignore``. Git does not read it if the cell's folder, or one above it, is ignored.
+"""The ``.gitignore`` for a folder such as ``results/upstream-v1.37.1``, which makes Git include all result files.
 
-No pattern matches an unfinished attempt or a file such as ``raw/.DS_Store``, because their names start with a dot.
+Git does not read the file if that folder, or one above it, is ignored. The patterns do not match names that start with
+a dot, such as ``raw/.DS_Store`` or the folder of an unfinished measurement.
+
 Do not edit the text: two people who add the same file with different content get a merge conflict.
 """
 _RESTORE_OR_MOVE = "Restore it from Git, or else move the attempt out of the results folder"
@@ -93,9 +97,9 @@ class Attempt:
     is_reference: bool = False
     """Whether the attempt ships with the lab, as opposed to having been measured by the user."""
     claim_digests: frozenset[str] | None = None
-    """The digests of the claims that existed when the attempt started; None in storage formats 1 and 2."""
+    """The digests of the claims that CLAIM.md had when the measurement started; None in storage formats 1 and 2."""
     files: tuple[str, ...] = ()
-    """The verified files, relative to ``path``."""
+    """The files that SHA256SUMS lists, such as ``raw/pods.json``, relative to ``path``. All have been verified."""
     stray_files: tuple[str, ...] = ()
     """Files that SHA256SUMS does not list. They are never read."""
     packed: archive.Files | None = field(default=None, compare=False, repr=False)
@@ -106,17 +110,20 @@ class Attempt:
 
     @property
     def place(self) -> str:
-        """The display name: ``cell/stage/folder``."""
+        """The display name of the stored measurement, such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``."""
         return f"{self.cell.name}/{self.stage}/{self.path.name}"
 
     @property
     def location(self) -> str:
-        """The attempt's ``cell/stage/folder`` path, prefixed with ``_reference/`` if it is in that folder."""
+        """The path within the results folder, such as ``upstream-v1.36.5/kernel/0001-7c1e09ab``.
+
+        The path starts with ``_reference/`` if the measurement is stored in that subfolder.
+        """
         return f"{reference.FOLDER}/{self.place}" if reference.is_in_folder(self.path) else self.place
 
     @property
     def measurement(self) -> tuple[Cell, str, str]:
-        """The cell, stage and start time, which identify a measurement even after it is copied to another folder."""
+        """The Kubernetes configuration, stage and start time, which identify a measurement and all copies of it."""
         return self.cell, self.stage, self.started
 
     @property
@@ -214,10 +221,10 @@ class Store:
         stage: str | None = None,
         on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
     ) -> list[Attempt]:
-        """Load the stored attempts, sorted by cell, stage and number, with those in ``_reference/`` last.
+        """Load all measurements, sorted by Kubernetes configuration, stage and number, with ``_reference/`` last.
 
-        Raise ResultsError if one is corrupt. A corrupt attempt that ships with the lab is skipped instead, and its
-        error is passed to ``on_damaged_reference``.
+        Raise ResultsError if one of the user's measurements is corrupt. A corrupt measurement that ships with the lab
+        is skipped instead, and its error is passed to ``on_damaged_reference``.
         """
         attempts = []
         for results in self._list_result_folders(quick):
@@ -242,9 +249,9 @@ class Store:
         return _load(folder, packed)
 
     def list_remnants(self) -> list[Path]:
-        """Return the leftover folders that are named like an attempt but contain none of an attempt's files.
+        """Return the folders, such as ``0001-7c1e09ab``, that are left over from deleted measurements.
 
-        A folder whose attempt is in ``attempts.tar.xz`` is not listed.
+        A folder is not listed if its measurement is in ``attempts.tar.xz``.
         """
         remnants = []
         for results in self._list_result_folders(quick=False):
@@ -278,7 +285,7 @@ class Store:
             return writer.seal()
 
     def write_record(self, run_id: str, name: str, record: JSON) -> None:
-        """Write ``record``, the durations of one node's phases, to ``_runs/<run_id>/<name>.json``."""
+        """Write ``record``, the duration of each phase of a run on one node, to ``_runs/<run_id>/<name>.json``."""
         folder = self._get_folder(record["options"]["quick"])
         write_atomically(folder / "_runs" / run_id / f"{name}.json", format_json(record))
 
@@ -301,7 +308,7 @@ class Store:
         return records
 
     def require_writable(self, cells: Sequence[Cell], stages: Sequence[str], *, quick: bool) -> None:
-        """Raise OSError unless a run could store its attempts, its records and the summary. Leaves no file."""
+        """Raise OSError unless a run could write its measurements, timings and summary. The check leaves no file."""
         root = self._get_folder(quick)
         folders = [root, root / "_runs"]
         for cell in cells:
@@ -319,10 +326,10 @@ class Store:
 
 
 class AttemptWriter:
-    """Collects the raw output of a running stage. :meth:`seal` then adds it to the results as an attempt.
+    """Collects the raw output of a running stage, which :meth:`seal` then stores as an attempt (one measurement).
 
-    Leaving the ``with`` block without sealing leaves no file among the results. Raw output below ``scratch`` is kept in
-    that case, so a lost node or SIGKILL needs no cleanup and loses nothing.
+    If the ``with`` block ends without a call of :meth:`seal`, no file remains among the results. Output that was
+    collected in a ``scratch`` folder stays there, so a lost node or SIGKILL needs no cleanup and loses nothing.
     """
 
     def __init__(self, folder: Path, record: JSON, scratch: Path | None) -> None:
@@ -359,9 +366,9 @@ class AttemptWriter:
         return f"raw/{name}" in self._raw_files
 
     def seal(self) -> Attempt:
-        """Write ``stamp.json`` and the checksums, move the attempt into the results atomically, and return it.
+        """Write ``stamp.json`` and SHA256SUMS, move the measurement into the results atomically, and return it.
 
-        Its folder is named after the next free number and a random token, as in ``0002-7c1e09ab``.
+        The new folder is named after the next free number and a random token, as in ``0002-7c1e09ab``.
         """
         with name_failure(self._folder):
             if self.path != self._partial:
@@ -403,7 +410,7 @@ def format_json(value: Any) -> str:
 
 
 def read_text(file: Path) -> str:
-    """Read a stored file, decoding invalid UTF-8 as lone surrogates."""
+    """Return the text of a stored file. Bytes that are not valid UTF-8 are kept, by means of ``surrogateescape``."""
     return _decode(file.read_bytes())
 
 
@@ -416,14 +423,17 @@ def _read_file(folder: Path, packed: archive.Files | None, name: str) -> bytes:
 
 
 def _list_numbered(results: Path) -> list[Path]:
-    """Return the folders that have the name of an attempt."""
+    """Return the folders below ``results`` that are named like a stored measurement, such as ``0001-7c1e09ab``."""
     return sorted(path for path in results.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*") if path.is_dir())
 
 
 def _read_packed_attempts(
     results: Path, on_damaged_reference: Callable[[ResultsError], None]
 ) -> dict[Path, archive.Files]:
-    """Return the files of each attempt in a folder's ``attempts.tar.xz``, by the path it would be extracted to."""
+    """Return the files of each measurement in the ``attempts.tar.xz`` of the folder ``results``.
+
+    Each key is the folder that `tar -xf` would create for a measurement.
+    """
     try:
         files = archive.read_files(results / archive.NAME)
     except ResultsError as error:
@@ -435,7 +445,10 @@ def _read_packed_attempts(
 
 
 def _write_gitignore(cell_folder: Path) -> None:
-    """Write the cell's ``.gitignore`` unless it has one, which the user may have edited."""
+    """Write a ``.gitignore`` into a folder such as ``results/upstream-v1.37.1``.
+
+    An existing file is kept, because the user may have edited it.
+    """
     path = cell_folder / ".gitignore"
     if os.path.lexists(path):
         return
@@ -446,7 +459,7 @@ def _write_gitignore(cell_folder: Path) -> None:
 
 
 def _flush(path: Path) -> None:
-    """Write a file or a folder's entries to the disk. Some file systems refuse that, which is no error."""
+    """Flush a file or a folder to the disk with fsync. Errors are ignored, because some file systems refuse fsync."""
     with suppress(OSError):
         descriptor = os.open(path, os.O_RDONLY)
         try:
@@ -456,9 +469,9 @@ def _flush(path: Path) -> None:
 
 
 def _is_remnant(folder: Path) -> bool:
-    """Return whether a folder is only the leftover of a deleted attempt, without checksums, stamp or raw output.
+    """Return whether a folder is left over from a deleted measurement: no SHA256SUMS, ``stamp.json`` or raw output.
 
-    Git keeps the folder of a removed attempt if it contains an untracked file, such as ``.DS_Store``.
+    Git leaves such a folder behind if the folder contains an untracked file, such as ``.DS_Store``.
     """
     if (folder / SUMS).exists() or (folder / "stamp.json").exists():
         return False
@@ -466,8 +479,9 @@ def _is_remnant(folder: Path) -> bool:
 
 
 def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Check an attempt against its SHA256SUMS, and return the names of the files listed there and of the others.
+    """Check the files of a stored measurement against its SHA256SUMS.
 
+    Return two tuples of file names: the files that SHA256SUMS lists, and the files that are present but not listed.
     Raise ResultsError if a listed file is missing or modified.
     """
     present = _list_files(folder) if packed is None else set(packed)
@@ -495,7 +509,7 @@ def _list_files(folder: Path) -> set[str]:
 
 
 def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str]:
-    """Return the checksums of an attempt by file name. Raise ResultsError if their file is damaged."""
+    """Return the checksums in a measurement's SHA256SUMS by file name. Raise ResultsError if SHA256SUMS is damaged."""
     lines = _decode(_read_file(folder, packed, SUMS)).splitlines()
     checksums = {}
     for line in lines:

@@ -1,7 +1,8 @@
-"""Arrange the selected attempts in tables, one for each stage, in the order in which reports show them.
+"""Arrange the selected attempts (stored measurements) in tables, one for each stage, in the order of the reports.
 
 :class:`StageTable` enforces that the attempts in a table have the same stage, input hashes and node setup. The user's
-attempts and those that ship with the lab form separate groups, so no headline, count or range of values draws on both.
+attempts are never in the same group of tables as attempts that ship with the lab. A headline, count or range of values
+therefore never mixes the two kinds.
 """
 
 from __future__ import annotations
@@ -70,12 +71,12 @@ class StageTable:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """The inputs that were edited since the measurement."""
+        """The names of the inputs, such as ``manifest/web``, that were edited after a column was measured."""
         return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
-        """The changes in the lab since these attempts that would have affected them."""
+        """The later changes in how the lab measures that would have affected this table's results."""
         return self.identities[self.attempts[0].cell.name].missed_changes
 
     @property
@@ -93,7 +94,7 @@ class StageTable:
 
     @property
     def key(self) -> tuple[str, Facts]:
-        """The digest of the inputs, and the node setup (kernel build and Services), that the attempts share.
+        """A pair that all columns share: the digest of their inputs, and their node setup (kernel build and Services).
 
         Two tables of one stage and node type may be shown as one if their keys are equal.
         """
@@ -101,20 +102,26 @@ class StageTable:
 
     @property
     def inputs(self) -> str:
-        """A 12-character digest of the inputs, such as manifests and node scripts, of the table's first attempt."""
+        """A 12-character digest of the first column's inputs, such as manifests and node scripts."""
         return self.format_inputs(self.attempts[0])
 
     def format_inputs(self, attempt: Attempt) -> str:
-        """Return a 12-character digest of an attempt's inputs and of the later changes to the lab that affect it."""
+        """Return a 12-character digest of a measurement's inputs, such as manifests and node scripts.
+
+        The digest also covers ``missed_changes``, the later changes to the lab that would have affected this table.
+        """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """One table for each stage, all from one node type (``facts``), and either the user's or shipped with the lab.
+    """The result tables that a report shows together: one for each stage, all from the same node type (``facts``).
 
-    Attempts from another release of the lab, or with another node setup, form an extra group. Its ``main_tables`` are
-    the tables of the main group, by stage. In the main group itself, that field is empty.
+    A group has either the user's results or results that ship with the lab, never both.
+
+    Results from another release of the lab, or with another node setup (kernel build and Services), form an extra group
+    beside the main group. In an extra group, ``main_tables`` has the main group's tables by stage. In the main group,
+    ``main_tables`` is empty.
     """
 
     facts: Mapping[str, str]
@@ -133,17 +140,23 @@ class Group:
 
     @property
     def origin(self) -> tuple[Facts, bool]:
-        """The node type, and whether the results ship with the lab. A main group and its extra groups share this."""
+        """A pair: the node type, and whether the results ship with the lab.
+
+        Groups that differ only in the lab's release or in the node setup have the same origin.
+        """
         return tuple(self.facts.items()), self.is_reference
 
     @property
     def is_superseded(self) -> bool:
-        """Whether this group is secondary: other tables of its stages and node type (``main_tables``) come first."""
+        """Whether reports prefer other tables (``main_tables``) for the same stages and node type."""
         return bool(self.main_tables)
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether another release of the lab measured one of these tables differently from that in ``main_tables``."""
+        """Whether another release of the lab measured any table of this group differently from the preferred table.
+
+        The preferred table of each stage is in ``main_tables``.
+        """
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
             if table.inputs != main.inputs:
@@ -151,7 +164,10 @@ class Group:
         return False
 
     def describe_other_setup(self) -> list[str]:
-        """Return sentences on how the nodes differed from those of ``main_tables``, in kernel build or Services."""
+        """Return sentences that say how this group's nodes differed from the nodes of the preferred ``main_tables``.
+
+        For example: "For these, Services were running; for the others, Services were not running."
+        """
         texts = []
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -172,13 +188,16 @@ class Group:
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
-        """Return the (version, feature gates, stage) of each complete result that matches the current files."""
+        """Return a (version, feature gates, stage) tuple for each of the group's results that is usable.
+
+        A result is usable if it matches the experiment's current files, did not fail and has no UNKNOWN verdict.
+        """
         attempts = [attempt for attempt in self.attempts if not self.tables[attempt.stage].changes]
         return {get_question(attempt) for attempt in attempts if attempt.is_complete}
 
     @property
     def cells(self) -> list[Cell]:
-        """The cells, sorted by version."""
+        """The Kubernetes configurations (version and feature gates) in the group's tables, sorted by version."""
         by_name = {attempt.cell.name: attempt.cell for attempt in self.attempts}
         return sorted(by_name.values(), key=get_sort_key)
 
@@ -192,7 +211,7 @@ def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
 
 
 def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
-    """Arrange the attempts of one run in groups of tables, including those that a summary would exclude."""
+    """Arrange the measurements of one run in groups of tables. Measurements that a summary would exclude are kept."""
     candidates = [Candidate(attempt, experiment) for attempt in sorted(attempts, key=rank)]
     return form_groups([assess(entry.attempt, entry.identity, entry.difference) for entry in candidates])
 
@@ -200,8 +219,8 @@ def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple
 def form_groups(standings: Sequence[Standing]) -> tuple[Group, ...]:
     """Arrange results in tables by stage, and the tables in groups by node type.
 
-    The user's groups come before those that ship with the lab. Within each, the node type with the most up-to-date
-    results is first.
+    The groups with the user's results come before the groups that ship with the lab. In both parts, node types with
+    more up-to-date results come first.
     """
     pairs = [((standing.kind, standing.attempt.is_reference), standing) for standing in standings if standing.attempt]
     origins = []
@@ -219,9 +238,10 @@ def _count_current(groups: Sequence[Group]) -> int:
 
 
 def _split_by_release(standings: Sequence[Standing]) -> list[StageTable]:
-    """Split the results of one stage into tables whose attempts have the same input hashes and node setup.
+    """Split the results of one stage into tables, so that all columns of a table have the same inputs and node setup.
 
-    The newest table is first, but tables that this release of the lab would measure differently come last.
+    The tables are sorted from newest to oldest. However, a table goes to the end if this release of the lab would
+    measure its results differently.
     """
     by_key = group_pairs((_get_table_key(standing.identity), standing) for standing in standings if standing.identity)
     return sorted((StageTable(standings=tuple(members)) for members in by_key.values()), key=_rank_table)
@@ -237,7 +257,11 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Return the groups of one node type: one with the first table of each stage, one with the second, and so on."""
+    """Combine the result tables of one node type into groups that have at most one table for each stage.
+
+    ``stages`` has a list of tables for each stage. The first tables of all lists form the main group, the second tables
+    form the next group, and so on.
+    """
     groups: list[Group] = []
     for tables in zip_longest(*stages):
         by_stage = {table.stage: table for table in tables if table}

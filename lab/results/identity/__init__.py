@@ -1,4 +1,5 @@
-"""What an attempt measured, and whether two attempts are comparable.
+"""Work out what an attempt (one stored measurement of a stage) measured, and whether two attempts are comparable.
 
-Each module imports only later ones: ``stored``, ``earlier``, ``compare``, ``revisions``, ``node_setup``, ``recorded``.
+In this list, a module may import only the modules after it: ``stored``, ``earlier``, ``compare``, ``revisions``,
+``node_setup``, ``recorded``.
 """

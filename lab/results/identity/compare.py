@@ -1,8 +1,11 @@
-"""Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
+"""Decide whether an attempt (one stored measurement of a stage) is up to date, and whether two attempts are comparable.
 
-Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
-what the lab supplied to the node (:mod:`.node_setup`), or only in the lab's release: the node scripts that it
-ships, its constants, how it renders a pod, or what a step does.
+All code that reads results uses :func:`compare` for this. Attempts can differ in four ways:
+
+* ``inputs``: what the user controls, such as a manifest
+* ``environment``: the type of node, such as its number of CPUs
+* ``setup``: the lab's kernel build, and whether Services ran (see :mod:`.node_setup`)
+* ``release``: the lab's own node scripts and constants, how the lab renders a pod, or what a step does
 
 For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
 
@@ -34,14 +37,14 @@ A *setting*, such as the list of a stage's pods, is also an input of the user:
 >>> compare_with({"stages/class.pods": ["web", "db"]}).inputs
 ('stages/class.pods',)
 
-Releases before 0.3.0 did not stamp settings. So that their attempts stay valid, a setting counts only if both sides
-know it:
+Releases before 0.3.0 did not record settings. To keep such old attempts valid, a setting is compared only if both
+attempts have it:
 
 >>> old = identify_plan(Stamp(inputs={"manifest/web": "63cb", "script/pod_cgroups.py": "f339"}), {"vcpus": "2"})
 >>> compare(old, attempt)
 IdentityDifference(inputs=(), environment=(), setup=(), release=())
 
-A manifest's digest also changes if a release renders the same file differently. :func:`.stored.identify` recognizes
+A manifest's digest also changes if a release renders the same file differently. :func:`.stored.identify` recognises
 that the file is unchanged, so :func:`compare` lists the manifest under ``release`` and not under ``inputs``.
 """
 
@@ -70,15 +73,17 @@ LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """What a stored or planned attempt measures, in the form that :func:`compare` needs.
+    """What a stored or planned attempt (one measurement of a stage) measures, in the form that :func:`compare` needs.
 
     ``inputs`` has the hashes of what the user controls, such as manifests, as this release would compute them.
-    ``stamp`` has the recorded hashes, including those of the lab's own inputs, and an entry for each of
-    ``missed_changes``, the later changes to the lab that affect the attempt. ``settings``, such as a stage's list of
-    pods, are in neither, because an old attempt may not have recorded them.
+    ``stamp`` has the hashes as they were recorded, and also covers the lab's own inputs, such as node scripts.
 
-    ``is_legacy`` means that the attempt has storage format 1 or 2, whose pods were rendered differently. ``is_edited``
-    means that the manifests have changed since it was measured.
+    ``missed_changes`` lists the later changes to the lab that would have affected the attempt. Each of these changes
+    adds an entry to ``stamp``. ``settings``, such as a stage's list of pods, are kept apart from ``inputs`` and
+    ``stamp``, because an old attempt may not have recorded any settings.
+
+    ``is_legacy`` means that the attempt has storage format 1 or 2, from releases that rendered pods differently.
+    ``is_edited`` means that the manifests have changed since the attempt was measured.
     """
 
     inputs: Stamp
@@ -90,15 +95,18 @@ class Identity:
     is_legacy: bool = False
     is_edited: bool = False
     experiment_error: str = ""
-    """The error that prevents comparing the attempt with the experiment's files, or an empty string.
+    """The error that prevents comparing the measurement with the experiment's files; empty if there is no error.
 
-    If it is set, it is unknown whether the attempt is up to date.
+    After such an error, the lab cannot tell whether the measurement is up to date.
     """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdentityDifference:
-    """The names of what differs between two attempts. They may share a table only if all are empty."""
+    """What differs between two measurements, such as ``manifest/web`` in ``inputs`` or ``vcpus`` in ``environment``.
+
+    The measurements may share a table only if all four fields are empty.
+    """
 
     inputs: tuple[str, ...]
     environment: tuple[str, ...]
@@ -107,9 +115,10 @@ class IdentityDifference:
 
 
 def compare(attempt: Identity, other: Identity) -> IdentityDifference:
-    """Return what differs between two attempts: the user's inputs, the node type, its setup or the lab's release.
+    """Return what differs between two measurements: the user's inputs, node type, node setup or release of the lab.
 
-    ``other`` may be a planned attempt that knows only some facts about its node. Only those are compared.
+    ``other`` may be a planned measurement for which only some facts about the node, such as ``vcpus``, are known. Facts
+    that ``other`` lacks are not compared.
     """
     names = attempt.stamp.difference(other.stamp)
     changed_inputs = attempt.inputs.difference(other.inputs)
@@ -134,10 +143,10 @@ def compare(attempt: Identity, other: Identity) -> IdentityDifference:
 def identify_plan(
     stamp: Stamp, environment: Mapping[str, str | None], edited_scripts: Collection[str] = ()
 ) -> Identity:
-    """Build the Identity of a new attempt from its stamp (input hashes) and the facts about its node.
+    """Build the Identity of a new measurement from its stamp (the hashes of its inputs) and the facts about its node.
 
-    The stamp is split into settings, the user's inputs and the lab's own. A node script counts as the user's if it is
-    in ``edited_scripts``.
+    The stamp is split into settings, the user's inputs and the lab's own inputs. A node script counts as the user's
+    input if ``edited_scripts`` names it.
     """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}

@@ -1,4 +1,8 @@
-"""Check whether this release would have repeated measurement periods (windows) of an old cpu attempt."""
+"""Find old results of the cpu stage that this release of the lab would have measured again before accepting them.
+
+The stage measures each pod's CPU time during fixed periods, called windows. This release repeats windows in more cases
+than old releases did, for example if one pod had more CPU steal time than another.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ A command asks several times for each attempt, and a stored attempt never change
 
 
 def ran_out_of_tries(attempt: Attempt) -> bool:
-    """Return whether a cpu attempt reached the retry limit, and left a pod without a valid measurement period."""
+    """Return whether a stored run of the cpu stage used up its retries without getting a valid figure for some pod."""
     if not any(name.endswith(f"-{cpu.TRIES}.jsonl") for name in attempt.files):
         return False
     try:
@@ -29,7 +33,11 @@ def ran_out_of_tries(attempt: Attempt) -> bool:
 
 
 def had_uneven_steal(attempt: Attempt) -> bool:
-    """Return whether a cpu attempt is complete, but its pods were measured under different CPU steal time."""
+    """Return whether CPU steal time differed too much between the pods in a stored run of the cpu stage.
+
+    An example is a median steal time of 2 % for one pod and 10 % for another. The answer is False if some pod lacks a
+    valid CPU measurement.
+    """
     key = attempt.path, attempt.started
     if key not in _UNEVEN:
         _UNEVEN[key] = _find_uneven_steal(attempt)

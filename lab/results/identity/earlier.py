@@ -1,6 +1,7 @@
-"""Make attempts from earlier releases of the lab comparable with new ones.
+"""Make attempts (stored measurements of a stage) from earlier releases of the lab comparable with new attempts.
 
-This recovers the settings that they did not record, and updates the digests of pods that are now rendered differently.
+This module recovers settings that old attempts did not record, such as which pods the cpu stage compared. It also
+updates the digests of pods that the lab now renders differently.
 """
 
 from __future__ import annotations
@@ -27,30 +28,36 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision of the lab that built a workload's pod from its template alone, without what a controller adds."""
-LAST_RETIRED_REVISION = 9
-"""The last revision of the lab that may have edited pods in ways that the current one does not.
+"""The last revision of the lab that built the pod of a workload, such as a Deployment, from the pod template alone.
 
-An example is the retired substitution "API token".
+Later revisions also add what the workload's controller would add.
+"""
+LAST_RETIRED_REVISION = 9
+"""The last revision of the lab that may have applied substitutions (the lab's edits to a pod) that are now retired.
+
+An example is "API token", which made ``automountServiceAccountToken`` default to false.
 """
 SAME_RENDERING = 13
 """The first revision of the lab that gives a DaemonSet's pod its tolerations, and applies Pod Security labels."""
 COPIES = 14
-"""The first revision of the lab that copies objects of ``kube-*`` namespaces to where their pods run.
+"""The first revision of the lab that copies objects, such as ConfigMaps, out of ``kube-*`` namespaces.
 
-From then on, the digest of such an object, for example a ConfigMap, also covers the namespaces of its copies.
+The lab runs the pods of such a namespace in another namespace, so they need the copies there. From this revision on,
+the digest of a copied object also covers the namespaces of its copies.
 """
 
 
 def update_digests(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return an attempt's ``stored`` input hashes, with today's digest (from ``manifests``) for each unedited pod.
+    """Return ``stored``, the input hashes of an old measurement, with today's digest for each pod that is unedited.
 
-    A release can render the same files differently. If the digest of all sources is unchanged, the user has edited
-    nothing. Otherwise each pod is rendered as the attempt's release did, for example with the retired substitution "API
-    token", and compared. Where that rendering cannot be reproduced, any edit in ``manifests/`` counts as a change, even
-    one of a comment.
+    Releases of the lab can render the same files differently, and that must not look like an edit by the user.
+    ``manifests`` has today's digests, under names such as ``manifest/web``.
+
+    If the digest of the whole ``manifests/`` folder is unchanged, the user has edited nothing there. Otherwise each pod
+    is rendered in the old way, and its digest is compared with the stored digest. If the old rendering cannot be
+    reproduced, any edit in ``manifests/`` counts as a change, even an edit of a comment.
     """
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
@@ -105,10 +112,10 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return an attempt's stamp (its input hashes), with one entry added that old cpu attempts did not record.
+    """Return the stamp (input hashes) of a stored measurement, adding an entry that old cpu measurements lack.
 
-    The entry says that the competing pod has an explicit number of busy processes. It is copied from ``current``,
-    today's inputs, if they have it.
+    The entry, ``neighbour's busy``, means that the user has set the number of busy processes in the pod that competes
+    for CPU. The entry is added only if ``current``, which holds today's inputs, has it.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
@@ -135,10 +142,10 @@ def _update_replaced_loads(
 
 
 def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:
-    """Return the ``stored`` digests of the manifests that are rendered from templates.
+    """Return the entries of ``stored`` (a measurement's input hashes) for manifests that are rendered from templates.
 
-    An unchanged ``manifests/`` folder does not prove that these are unchanged: a template can lie outside the
-    experiment's folder, as the shared ones do, or include a file that does.
+    Such a manifest can change even if the ``manifests/`` folder is unchanged. The template, or a file that it includes,
+    can lie outside the experiment's folder.
     """
     digests = {}
     for name, case in experiment.cases.items():
@@ -149,15 +156,15 @@ def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict
 
 
 def has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:
-    """Return whether the inputs contain all of these digests."""
+    """Return whether ``inputs`` has the same value as ``digests`` for every key of ``digests``."""
     return all(inputs.get(name) == digest for name, digest in digests.items())
 
 
 def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
-    """Return the settings of an old attempt that did not record them, as far as its raw output shows them.
+    """Return the settings that an old measurement did not record, as far as its raw output reveals them.
 
-    These are the pods that the cpu stage compared (``stages/cpu.compare``), or which pods of the steps stage were
-    static pods.
+    For the cpu stage, ``stages/cpu.compare`` names the pods that were compared. For the steps stage, a key such as
+    ``cases/web.static`` says whether a pod was a static pod. For other stages, the dict is empty.
     """
     if attempt.stage == "cpu":
         compare = recorded.read_json(attempt, "raw/plan.json").get("compare")

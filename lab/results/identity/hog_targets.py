@@ -15,10 +15,13 @@ HOG_OUTPUT = "hog.jsonl"
 
 
 def had_higher_target(attempt: Attempt) -> bool:
-    """Return whether an attempt's memory hog left more memory available than this release of the lab would.
+    """Return whether the memory hog of a stored eviction measurement took less memory than it would take today.
 
-    That is so if the kubelet's ``memory.available`` stayed at or above the eviction threshold although MemAvailable was
-    below it, or if the recorded figures now give a lower target for the available memory, or none.
+    The hog is the process that fills the node's memory until MemAvailable falls to a target. The answer is True in two
+    cases:
+
+    * MemAvailable fell below the eviction threshold, but the kubelet's ``memory.available`` did not.
+    * Given the recorded memory figures, the lab would now choose a lower target, or would find no safe target.
     """
     for name in attempt.files:
         # The stage's parser reports output that is cut or damaged.

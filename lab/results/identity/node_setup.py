@@ -1,8 +1,8 @@
-"""The node setup: which build of the lab's kernel a node ran, and whether it had kube-proxy and CoreDNS.
+"""The node setup: which build of the lab's kernel a node ran, and whether the node had kube-proxy and CoreDNS.
 
-The user chooses neither, and both can affect a measurement, so attempts share a table only if they agree in them.
-Results from different providers or node sizes are all kept in the reports, whereas an attempt with another setup
-replaces the older one.
+The user chooses neither, but both can affect a measurement. Measurements therefore share a table only if their node
+setups are equal. Reports keep separate results for each provider and node size, but not for each setup: a measurement
+with a new setup replaces the older measurement.
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
     """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
 
-    ``kernel_release`` is empty unless the kernel is the lab's own. The missing features in ``kernel_lacks`` are
-    appended to it, because older builds have no hash in their release and differ only in those.
+    ``kernel_release`` is empty unless the kernel is the lab's own. ``kernel_lacks`` names the features that the kernel
+    lacks, and is appended to the release as ``without FEATURE, ...``. Older kernel builds have no hash in their release
+    string, so only the missing features tell them apart.
     """
     setup = {}
     if kernel_release and kernel_lacks:
@@ -40,7 +41,10 @@ def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: 
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return the build of the lab's kernel that a stored attempt ran on, and whether Services ran, as a node setup."""
+    """Return the node setup of a stored measurement: the build of the lab's kernel, and whether Services were running.
+
+    An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
+    """
     environment = attempt.environment
     is_own_kernel = environment.must_agree.get("engine") == "user-mode"
     release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""
@@ -89,6 +93,6 @@ def explain_differences(setup: NodeSetup, main: NodeSetup) -> list[str]:
 
 
 def format_differences(setup: NodeSetup, other: NodeSetup) -> list[str]:
-    """Return a text such as ``services (running / not running)`` for every part that differs."""
+    """Return a text such as ``services (running / not running)`` for each difference between two node setups."""
     names = list_differing(setup, other)
     return [f"{name} ({get_text(setup, name)} / {get_text(other, name)})" for name in names]

@@ -10,12 +10,18 @@ from lab.results.store import Attempt
 
 
 def read_steps(attempt: Attempt) -> list[JSON]:
-    """Return the steps of a ``steps`` attempt as the user wrote them; an empty list for any other stage."""
+    """Return the steps that a stored measurement of the ``steps`` stage ran, as the user wrote them.
+
+    For a measurement of any other stage, return an empty list.
+    """
     return list(read_json(attempt, "raw/plan.json").get("steps", ()))
 
 
 def list_step_pods(attempt: Attempt) -> list[JSON]:
-    """Return the Pod objects of all snapshots (``*-pods.json``) that an attempt took, one after each step."""
+    """Return the Pod objects from all snapshots (``*-pods.json``) of a stored measurement.
+
+    The steps stage takes a snapshot after each step, so the same pod can appear several times.
+    """
     pods: list[JSON] = []
     for name in attempt.files:
         if name.endswith("-pods.json"):

@@ -1,9 +1,11 @@
-"""The list of changes in how the lab measures, and for each a test of which stored attempts it affects.
+"""The changes in how the lab measures, each with a test of whether it affects a given stored measurement.
 
-Every attempt records a revision, a number that grows with these changes. If a later change would have affected the
-attempt, it counts as from an earlier release; otherwise it stays comparable with new ones. A change that affects every
-attempt of a stage increments the stage's version instead. An attempt with a revision newer than this release always
-gets a separate table.
+The lab's *revision* is a number that grows with these changes, and every measurement records it. An old measurement
+stays comparable with new ones unless a later change would have affected it. For example, revision 13 gave the pod of a
+DaemonSet its tolerations. An older measurement with such a pod counts as coming from another release of the lab.
+
+A change that affects every measurement of a stage is not listed here; it increments the stage's version instead. A
+measurement always gets a separate table if its revision is newer than the revision of this release.
 """
 
 from __future__ import annotations
@@ -39,9 +41,10 @@ FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionChange:
-    """A change in how the lab measures, which was introduced in ``revision``.
+    """A change in how the lab measures. ``revision`` is the number of the lab's first revision with the change.
 
-    ``before`` describes the earlier behaviour, and ``affects`` tells whether it mattered for a stored attempt.
+    ``before`` describes the earlier behaviour, as in "an eviction ended a wait for a restart". ``affects`` returns
+    whether the change would have made a difference to a given stored measurement.
     """
 
     revision: int
@@ -51,7 +54,7 @@ class RevisionChange:
     invalidates: bool = False
     """Whether the earlier behaviour ran the pods differently from how the user wrote them.
 
-    Reports then warn about an affected attempt, and ``--missing`` measures it again.
+    If so, reports warn about an affected measurement, and ``--missing`` repeats that measurement.
     """
 
 
@@ -79,7 +82,11 @@ def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the attempt set a feature gate for all components, at the start or in an API server upgrade."""
+    """Return whether a stored measurement set a feature gate without restricting it to one component.
+
+    For example, ``NAME=false`` counts, but ``NAME=false@kubelet`` does not. The gate can come from the command line, or
+    from a step that upgrades the API server.
+    """
     if any(gate.component is None for gate in attempt.cell.gates):
         return True
     for step in recorded.read_steps(attempt):
@@ -90,9 +97,10 @@ def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment)
 
 
 def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the kubelet got feature gates both from the lab and from ``featureGates`` in its configuration.
+    """Return whether a stored measurement set the kubelet's feature gates in two places at once.
 
-    The lab passes those of the command line and of upgrade steps.
+    One place is ``featureGates`` in the kubelet configuration of the experiment or of a step. The other place is a flag
+    such as ``--gate NAME=false``, or a step such as ``upgrade = { kubelet = "NAME=false" }``.
     """
     steps = recorded.read_steps(attempt)
     step_tables = [step.get("kubelet") or {} for step in steps]
@@ -105,7 +113,10 @@ def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> boo
 
 
 def _resizes_memory_limit(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a step waits for a resize that the kubelet refuses if the pod uses more memory."""
+    """Return whether a step changed a pod's memory limit in place, and then waited for the resize to finish.
+
+    The kubelet refuses such a resize if the pod uses more memory than the new limit.
+    """
     for step in recorded.read_steps(attempt):
         limits = get_mapping(get_mapping(step, "resize"), "limits")
         if "memory" in limits and not step.get("wait") and step.get("until", "settled") == "settled":
@@ -133,7 +144,7 @@ def _submits_under_admission_objects(attempt: Attempt, experiment: Experiment) -
 
 
 def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether this is a cpu attempt that ran out of retries and left a pod without a valid measurement."""
+    """Return whether ``attempt`` is of the cpu stage, and used up its retries without a valid figure for some pod."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -142,7 +153,7 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether this is a cpu attempt that the lab would now retry, as CPU steal time differed between pods."""
+    """Return whether ``attempt`` is of the cpu stage, and CPU steal time differed too much between its pods."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -151,15 +162,15 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether ``manifests/`` is unchanged, or the attempt is too old to tell."""
+    """Return whether ``manifests/`` is unchanged since a measurement. Also True if no digest of it was recorded."""
     return attempt.extra.get(SOURCES) in (None, experiment.source_digest)
 
 
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether an old attempt may have applied a LimitRange or ResourceQuota to pods of another namespace.
 
-    Only the manifests show the pods' original namespaces, so the answer is False if they are known to have changed
-    since.
+    Only the manifests show the pods' original namespaces. The answer is therefore False if the manifests are known to
+    have changed since the measurement.
     """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
@@ -182,9 +193,10 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an eviction attempt had a threshold for which the lab now applies other memory pressure.
+    """Return whether the lab would now apply other memory pressure for the eviction threshold of a stored measurement.
 
-    The memory hog would now leave less than 1000 MiB available, or wait longer for a soft threshold's grace period.
+    That is so if the lab would now leave less than 1000 MiB of the node's memory available, or if a soft threshold has
+    a grace period of at least four minutes.
     """
     if attempt.stage not in EVICTION_STAGES:
         return False
@@ -221,9 +233,9 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the recorded container statuses of the pods that a step waited for with ``pod NAME <state>``.
+    """Return the recorded container statuses of each pod for which a step had the condition ``pod NAME <state>``.
 
-    ``state`` is, for example, ``Running`` or ``restarted``. The statuses come from the snapshots of all steps.
+    An example of such a condition is ``pod web Running``. The statuses come from the pod snapshots of all steps.
     """
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
@@ -242,10 +254,11 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 
 
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a step that waited for ``pod NAME Running`` may have met a pod that was Running but not Ready.
+    """Return whether a step may have kept waiting for ``pod NAME Running`` although the pod was already Running.
 
-    Old revisions kept waiting then. Only experiments without real images are checked, in which that state requires a
-    container to have terminated.
+    Old revisions of the lab also waited for the pod to be Ready. With the lab's busybox image, a Running pod is unready
+    only after a container has terminated, so this function looks for terminations. For an experiment with real images,
+    the answer is always False.
     """
     if experiment.node.real_images:
         return False
@@ -260,9 +273,9 @@ def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a step failed while a pod was in a state that old revisions waited on until the deadline.
+    """Return whether a step failed while a pod was in a state that made old revisions of the lab wait until timeout.
 
-    That is a Running pod with a terminated container, or without ``metadata.generation``.
+    Such a pod is Running, and either has a terminated container or lacks ``metadata.generation``.
     """
     for name in attempt.files:
         if attempt.stage == "steps" and name.endswith("-problem.txt"):
@@ -278,7 +291,10 @@ def _could_not_settle(pod: JSON) -> bool:
 
 
 def _get_upgrade(step: JSON, component: str) -> str:
-    """Return the version or feature gate that a step gives a component; empty if there is none."""
+    """Return what a step's ``upgrade`` sets for a component: a version such as ``v1.37.1``, or a feature gate.
+
+    Return an empty string if the step does not upgrade that component.
+    """
     changes: dict[str, str] = step.get("upgrade") or {}
     return changes.get(component, "")
 
@@ -439,10 +455,10 @@ CURRENT = 14
 
 
 def find_revision(attempt: Attempt) -> int:
-    """Return the lab's revision (the version number of how it measures) at the time of an attempt.
+    """Return the revision of the lab that made a stored measurement. The revision numbers the lab's way of measuring.
 
-    An attempt without a recorded number is of revision 2 if it has a digest of ``manifests/``, and otherwise of
-    revision 1.
+    The oldest measurements did not record a revision. They count as revision 2 if they have a digest of ``manifests/``,
+    and otherwise as revision 1.
     """
     if REVISION in attempt.extra:
         return int(attempt.extra[REVISION])
@@ -453,7 +469,7 @@ def find_revision(attempt: Attempt) -> int:
 def _describe_unknown(revision: int) -> RevisionChange:
     """Return a placeholder for the changes of a ``revision`` that is newer than this release of the lab.
 
-    What they are is unknown here, so the placeholder affects every attempt.
+    This release cannot know those changes, so the placeholder counts as affecting every measurement.
     """
     return RevisionChange(
         revision=revision,
@@ -473,9 +489,10 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Revis
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
-    """Return the stamp (an attempt's input hashes) with an entry such as ``behaviour/delete`` for each change.
+    """Return the stamp (a measurement's input hashes) with an added entry for each of ``missed_changes``.
 
-    An old attempt that these changes affect then no longer has the same stamp as a new one.
+    These are the later changes to the lab that would have affected the measurement. An entry has a name such as
+    ``behaviour/delete``, and makes the stamp differ from the stamp of a new measurement.
     """
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

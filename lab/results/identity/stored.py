@@ -31,8 +31,8 @@ INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 def identify(attempt: Attempt, experiment: Experiment) -> Identity:
     """Return what a stored attempt measured (input hashes, settings and node), for comparison with others.
 
-    An unedited manifest gets the digest that this release would compute, so that a change in how the lab renders it
-    does not look like an edit.
+    If the user has not edited a manifest, the Identity has the digest that this release would compute for the manifest.
+    A change in how the lab renders manifests then does not look like an edit.
     """
     if experiment.load_error:
         return _identify_alone(attempt, experiment.folder, experiment.load_error)
@@ -43,7 +43,7 @@ def identify(attempt: Attempt, experiment: Experiment) -> Identity:
 
 
 def describe_input_error(error: Exception) -> str:
-    """Return the message to show for an exception that the experiment's invalid files have caused."""
+    """Return the message to show if invalid files in the experiment have caused the exception ``error``."""
     if isinstance(error, LabError | OSError):
         return str(error)
     return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
@@ -64,7 +64,10 @@ def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> I
 
 
 def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
-    """Return the input hashes that an attempt's stage would have now, except those of flags and container images."""
+    """Return the hashes that the inputs of a measurement's stage have now, by names such as ``manifest/web``.
+
+    Inputs that come from flags, such as ``--reps``, or from container images are left out.
+    """
     stage = by_name[attempt.stage]
     key = stage, attempt.cell.distro
     if key not in experiment.stage_inputs:
@@ -98,7 +101,7 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the inputs, such as ``manifest/web``, that were edited since an attempt was measured.
 
-    The result is also empty if the experiment's files cannot be read; see ``Identity.experiment_error``.
+    The tuple is also empty if the experiment's files cannot be read; see ``Identity.experiment_error``.
     """
     return compare_with_today(attempt, identify(attempt, experiment), experiment).inputs
 
@@ -129,7 +132,10 @@ def has_upgrade_path(attempt: Attempt) -> bool:
 
 
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
-    """Return the experiment with the upgrade steps that ``--path`` generated for an attempt; otherwise unchanged."""
+    """Return the experiment with the upgrade steps that ``--path`` generated for a stored measurement.
+
+    If the measurement did not use ``--path``, return the experiment unchanged.
+    """
     tables = recorded.read_steps(attempt)
     if tables == experiment.step_tables:
         return experiment

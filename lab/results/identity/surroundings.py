@@ -1,6 +1,6 @@
-"""Find old attempts in which a pod ran with other policies or objects than it would in a real cluster.
+"""Find old measurements in which a pod ran with different policies or objects than it would have in a real cluster.
 
-Examples are a LimitRange of another namespace that applied, or a ConfigMap that was missing.
+For example, a LimitRange from another namespace applied to the pod, or a ConfigMap was missing.
 """
 
 from __future__ import annotations
@@ -24,9 +24,10 @@ UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a LimitRange or ResourceQuota needs special handling to reach only the pods of its namespace.
+    """Return whether a LimitRange or ResourceQuota would affect pods of another namespace unless the lab intervened.
 
-    The lab then omits the object, applies it in another namespace, or refuses to run the stage of this attempt.
+    The check is for the stage of ``attempt``. The lab intervenes by omitting the object, by applying the object in
+    another namespace, or by refusing to run the stage.
     """
     stage = by_name[attempt.stage]
     return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
@@ -42,12 +43,12 @@ def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def ran_daemon_set(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the stage had the pod of a DaemonSet."""
+    """Return whether a stored measurement included the pod of a DaemonSet."""
     return any(experiment.kinds.get(name) == "DaemonSet" for name in _list_stamped_pods(attempt, experiment))
 
 
 def ran_secured_pod(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the stage had a pod whose Namespace enforces a Pod Security level."""
+    """Return whether a stored measurement included a pod whose Namespace enforces a Pod Security level."""
     namespaces = {experiment.cases[name].security_namespace for name in _list_stamped_pods(attempt, experiment)}
     if attempt.stage == dry_runs.STAGE_NAME:
         namespaces = {get_written_namespace(item.value) for item in dry_runs.read_items(experiment).values()}
@@ -55,17 +56,17 @@ def ran_secured_pod(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_stamped_pods(attempt: Attempt, experiment: Experiment) -> list[str]:
-    """Return the pods that the stage uses today, and that the attempt had too."""
+    """Return the names of the pods that a stored measurement had among its inputs, and that its stage still uses."""
     names = [name for name in experiment.pods if f"manifest/{name}" in attempt.stamp.inputs]
     used = by_name[attempt.stage].list_used_pods(experiment) if names else ()
     return [name for name in names if name in used]
 
 
 def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the user's policies broke one of the lab's own pods in an attempt.
+    """Return whether the user's policies, such as a LimitRange, broke one of the lab's own pods during a measurement.
 
-    That is so if such a pod could not start, or if a LimitRange gave a CPU limit to ``neighbour``, the pod that
-    competes for CPU.
+    A pod counts as broken if it could not start. ``neighbour``, the pod that competes for CPU, also counts as broken if
+    a LimitRange gave it a CPU limit.
     """
     if any(name in helper_pods.NAMES for name in recorded.read_text(attempt, UNSTARTABLE).split()):
         return True
@@ -74,9 +75,10 @@ def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether it mattered that the lab's own pods (``probe``, ``neighbour``) ran in the user's namespace.
+    """Return whether the user's LimitRange or ResourceQuota may have interfered with the lab's own pods.
 
-    It did if a LimitRange gave one of them defaults, or if a ResourceQuota was exceeded in the same attempt.
+    Old measurements ran the lab's pods ``probe`` and ``neighbour`` in the user's namespace. The answer is True if a
+    LimitRange gave defaults to one of these pods, or if a ResourceQuota was exceeded in such a measurement.
     """
     if not _list_exposed(attempt):
         return False
@@ -89,7 +91,10 @@ def _list_exposed(attempt: Attempt) -> list[str]:
 
 
 def _list_rejections(attempt: Attempt) -> list[str]:
-    """Return the text of an attempt's problem file and admission records, which quote any rejection of a pod."""
+    """Return the texts of a measurement's raw files that would quote the API server's rejection of a pod.
+
+    One file says why the stage failed, and the others record the admission of each pod.
+    """
     names = [name for name in attempt.files if name.startswith((f"raw/{PROBLEM}", f"raw/{ADMISSION_PREFIX}"))]
     return [recorded.read_text(attempt, name) for name in names]
 
