@@ -25,9 +25,9 @@ STAGES = {
     # Steps come last, because they leave the node changed.
     "steps": "lab.workloads.steps.stage:STAGE",
 }
-"""Where each stage is defined, in execution order."""
+"""Maps each stage's name to the ``module:attribute`` that defines it, in execution order."""
 WORKLOAD_STAGES = ("watch", "steps")
-"""The stages that can run the pods' own images."""
+"""The stages that support ``real_images``: running the images that the manifests name instead of busybox."""
 
 
 class _Registry(Mapping[str, Stage]):
@@ -58,8 +58,8 @@ by_name = _Registry()
 def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequence[str] = ()) -> tuple[Stage, ...]:
     """Return the named stages in execution order; raise UsageError for an unknown name.
 
-    If ``names`` is None, :func:`list_default_names` chooses them. ``claimed`` are the stages that the experiment's
-    claims refer to.
+    If ``names`` is None, :func:`list_default_names` chooses the stages. ``claimed`` lists the stages that the claims in
+    CLAIM.md refer to.
     """
     if names is None:
         names = list_default_names(experiment, claimed)
@@ -78,8 +78,9 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
     """Return the names of the stages that run if the command line selects none.
 
-    These are the stages under ``[stages]`` in cases.toml. Without any, they are those that the claims refer to
-    (``claimed``), plus one of: steps if the experiment has steps, watch if it uses real images, or class and kernel.
+    These are the stages under ``[stages]`` in cases.toml. If that table is empty, the stages in ``claimed`` run, which
+    are the ones that the claims in CLAIM.md refer to. They are followed by ``steps`` if the experiment has steps,
+    otherwise by ``watch`` if it uses real images, and otherwise by ``class`` and ``kernel``.
     """
     if experiment.stages:
         return list(experiment.stages)

@@ -1,6 +1,6 @@
 """The dry-run stage: submit pods to the API server exactly as they are written, and store its whole responses.
 
-No pod is created, so they may be invalid, and may have fields that a version does not know yet.
+No pod is created, so a manifest may be invalid, or have fields that a Kubernetes version does not know yet.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from lab.stages.common.values.declarations import NOT_COMPARED, Collection, Fiel
 from lab.stages.common.values.tables import Entry, Labels, Table
 
 FEW_PODS = 20
-"""The most pods for which the table of refused pods is a main table. With more, it moves to the details."""
+"""With more submitted pods than this, reports move the table of refused pods to their details section."""
 FILE = "dry-runs.jsonl"
 PATH = f"/api/v1/namespaces/{NAMESPACE}/pods?dryRun=All&fieldValidation=Warn"
 """The API path for a dry run of a pod's creation.
@@ -34,7 +34,11 @@ With ``fieldValidation=Warn``, a field that the version does not know is dropped
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the texts that are hashed as the stage's inputs: its other objects by name, and all pods as one JSON."""
+    """Return the manifests whose hashes identify the stage's inputs.
+
+    The key ``[stages.dry-run]`` holds all pods as one JSON list. Other objects, such as a LimitRange, are listed by
+    name.
+    """
     pods = canonical_json(list(read_pods(experiment).values()))
     objects = experiment.render_stage(STAGE_NAME)
     if secured := _select_secured(experiment):
@@ -43,7 +47,7 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 
 def _select_secured(experiment: Experiment) -> dict[str, str]:
-    """Return the namespace of each pod, by name, if the experiment gives that namespace Pod Security labels."""
+    """Map pod names to namespaces, for the pods whose namespace has Pod Security labels in the experiment."""
     namespaces = {name: get_written_namespace(item.value) for name, item in read_items(experiment).items()}
     return {name: namespace for name, namespace in namespaces.items() if namespace in experiment.secured_namespaces}
 
@@ -54,7 +58,7 @@ def validate(setup: Setup) -> None:
 
 
 def collect(ctx: StageContext) -> None:
-    """Apply the objects of the stage, and submit every pod. A failure keeps the responses before it."""
+    """Apply the stage's objects, and submit every pod as a dry run. Save the responses so far, even after an error."""
     ctx.apply_objects(STAGE)
     kinds = [obj.get("kind") for obj in list_objects(ctx.experiment)]
     if "ResourceQuota" in kinds:
@@ -74,7 +78,7 @@ def collect(ctx: StageContext) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DryRun:
-    """The response to one pod: its QoS class if it was accepted, and otherwise the ``message``."""
+    """The API server's response to a pod's dry run: ``qos`` if it accepted the pod, or the error in ``message``."""
 
     is_accepted: bool
     qos: str
@@ -100,9 +104,10 @@ def parse(raw: Raw) -> Mapping[str, DryRun]:
 
 
 def _read_class(record: JSON) -> str:
-    """Return the QoS class in the response to a dry run.
+    """Return the QoS class in a stored response to a dry run, such as ``Burstable``.
 
-    It is empty for a record of `lab try`, which has the key ``result`` and can be about an object of any kind.
+    Return an empty string if `lab try` stored the response, because the object may not be a pod. Only such responses
+    have the key ``result``.
     """
     return "" if "result" in record else str(json.loads(record["stdout"])["status"]["qosClass"])
 

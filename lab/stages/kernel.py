@@ -34,24 +34,24 @@ ALL_PODS = "kubepods.slice"
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
 """The default contents of the cgroup files that the kubelet sets only with optional features, such as MemoryQoS."""
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
-"""The default contents of a container's optional cgroup files. With `NoSwap`, its swap limit is 0."""
+"""Like ``POD_DEFAULTS``, but for a container's cgroup, where ``memory.swap.max`` is 0 under `NoSwap`."""
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
-"""The hooks that also save what containers see: Downward API variables, memory volumes and the outcome of writes."""
+"""Hooks that save the view from inside containers: Downward API variables, memory volumes and file write results."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
 
 def list_extra_files(experiment: Experiment, stage: str) -> dict[str, str]:
-    """Return the further cgroup files that cases.toml asks for, as in ``{"files": "cpuset.cpus.effective"}``.
+    """Return the extra cgroup files that cases.toml asks a stage to read, as in ``{"files": "cpuset.cpus.effective"}``.
 
-    The result is hashed with the stage's manifests. It is empty if there are no such files.
+    The dictionary is empty if there are none. It has this form so that it can be hashed with the stage's manifests.
     """
     files = to_tuple(experiment.get_settings(stage).files)
     return {"files": " ".join(files)} if files else {}
 
 
 def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
-    """Save the additional cgroup files of all pods and containers."""
+    """Save the cgroup files that the stage's ``files`` key in cases.toml names, for all pods and containers."""
     if files := list_extra_files(ctx.experiment, stage):
         names = (f"--include={name}" for name in files["files"].split())
         argv = ("grep", "--recursive", ".", f"{CGROUPS}/kubepods.slice", *names)
@@ -60,13 +60,13 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the stage's pods, objects and namespace by name, and the names of further cgroup files."""
+    """Return the YAML of the stage's pods, objects and namespace by name. ``files`` lists any extra cgroup files."""
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 
 
 def collect(ctx: StageContext) -> None:
-    """Start the pods, and save their Pod objects, cgroup files and what they see inside, and the Node object."""
+    """Start the pods. Save the Pod and Node objects, the cgroup files and what the containers see from inside."""
     snapshot.collect(ctx, STAGE, INSIDE)
     ctx.save("node.json", ctx.get_node_json())
     save_extra_files(ctx, "kernel", "files.txt")
@@ -146,9 +146,10 @@ def _iter_files(
     tone: Tone,
     independent: Sequence[str] = (),
 ) -> Iterator[Entry]:
-    """Yield a table entry for each file of a cgroup, highlighted with ``tone`` if it depends on the QoS class.
+    """Yield a table entry for each file of a cgroup. Files that depend on the QoS class are highlighted with ``tone``.
 
-    ``independent`` names the files that do not. ``defaults`` has the contents that a report need not show.
+    Files in ``independent`` are never highlighted. ``defaults`` has the values that a report may omit, such as
+    ``{"memory.high": ("max",)}``.
     """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label
@@ -165,7 +166,7 @@ def format_file(file: str, cgroup: ObservedCgroup) -> str:
 
 
 def format_with_unit(value: Scalar, unit: str) -> str:
-    """Format a value for a table."""
+    """Format a value and its unit for a table, such as ``256 MiB``. None becomes ``unknown``."""
     if value is None or not unit:
         return format_known(value)
     return f"{format_known(value)} {unit.replace('CPUs', 'CPU')}"

@@ -1,4 +1,4 @@
-"""The class stage: compare the stored ``spec.resources``, ``status.qosClass`` and the cgroup path."""
+"""The class stage: read each pod's QoS class from its status and its cgroup path, and its ``spec.resources``."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pods = partial(Experiment.select_pods, stage="class")
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the stage's pods and objects, the lab's critical pod and the namespace, by name."""
+    """Return the YAML, by name, of the stage's pods and objects, the namespace and the lab's ``critical`` pod."""
     return experiment.render_stage("class", *STAGE.list_used_pods(experiment), "namespace")
 
 
@@ -32,7 +32,7 @@ def collect(ctx: StageContext) -> None:
 
 
 def do_classes_agree(node: NodeSnapshot) -> bool | None:
-    """Return whether status and cgroup path have the same class for every pod, or None if one is missing."""
+    """Return whether every pod has the same QoS class in its status and its cgroup path; None if a class is unknown."""
     pairs = [(pod.status_class, pod.cgroup_class) for pod in node.pods.values()]
     if any(None in pair for pair in pairs):
         return None
@@ -50,7 +50,8 @@ RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
     """Return a table of each pod's ``status.qosClass``.
 
-    Reports also show the class of the cgroup if it differs for any pod, and ``spec.resources`` if any pod has ``{}``.
+    Reports add a column for the QoS class in the cgroup path if that differs from the status of any pod. They add a
+    column for ``spec.resources`` if any pod has ``resources: {}``.
     """
     entries = []
     for name, label in label_pods(node.pods, labels):
@@ -93,7 +94,7 @@ def _describe_block(stored: str | None) -> str:
 
 
 def choose_tone(qos: str | None, spec: Mapping[str, Any] | None) -> Tone:
-    """Return the highlight ``bad`` if a pod is BestEffort despite its requests or limits, or else an empty string."""
+    """Return how to highlight a QoS class: ``"bad"`` if the pod is BestEffort despite requests or limits, or ``""``."""
     if qos != cgroups.BEST_EFFORT or spec is None:
         return ""
     return "" if classify(spec, Behaviour.FIXED) == cgroups.BEST_EFFORT else "bad"

@@ -1,7 +1,7 @@
 """The quota stage: submit pods to the ResourceQuotas of a namespace, with and without a server-side dry run.
 
-The default quota forbids BestEffort pods. The pods name a nonexistent scheduler, so they never start. Those that are
-admitted stay until the end, and so use up a quota in their order.
+The lab's default quota forbids BestEffort pods. The submitted pods name a nonexistent scheduler, so they never start.
+An admitted pod exists until the stage ends, so it counts against the quotas when later pods are submitted.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": Fals
 DEFAULT_QUOTA = "no-besteffort"
 DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
 PLAN = "plan.json"
-"""The name of the stored file that lists the pods in order. It is absent if only the lab's default quota applies."""
+"""The result file with the order in which the pods were submitted. Absent if only the lab's default quota applies."""
 MODES = ("dry_run", "create")
 
 pods = partial(Experiment.select_pods, stage="quota")
@@ -113,7 +113,7 @@ def _list_objects(experiment: Experiment, kind: str) -> list[JSON]:
 
 
 def _is_counted(quota: JSON) -> bool:
-    """Return whether the quota controller has written the status. Admission takes the limits from there."""
+    """Return whether a ResourceQuota's limits have reached its status, from which admission reads them."""
     status = quota.get("status")
     return status is not None and status.get("hard") == quota.get("spec", {}).get("hard")
 
@@ -138,19 +138,19 @@ def _wait_for_quotas(ctx: StageContext, query: Sequence[str]) -> None:
 class Response:
     """The API server's response to the creation of a pod.
 
-    ``meaning`` is ``admitted``, ``refused`` if the ResourceQuota named in ``quota`` refused it, or None if neither.
+    ``meaning`` is ``admitted``, ``refused`` (by the ResourceQuota that ``quota`` names), or None for any other outcome.
     """
 
     meaning: str | None
     message: str
     quota: str = ""
     is_other_rejection: bool = False
-    """Whether validation, a LimitRange or a policy has rejected the pod. The API server asks the quotas last."""
+    """Whether validation, a LimitRange or a policy rejected the pod before any ResourceQuota was checked."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAdmission:
-    """The API server's responses to the dry run and the real creation of a pod, and whether it existed afterwards."""
+    """The API server's responses to a pod's dry run and real creation. ``stored`` is whether the pod then existed."""
 
     dry_run: Response
     create: Response
@@ -159,7 +159,10 @@ class QuotaAdmission:
 
     @property
     def answer(self) -> str | None:
-        """``admitted`` or ``refused``. None if no quota answered, or the dry run, creation and pod list disagree."""
+        """The quotas' decision on the pod: ``admitted`` or ``refused``.
+
+        It is None if no quota decided, or if the dry run, the real creation and the final list of pods disagree.
+        """
         meaning = self.create.meaning
         is_admitted = meaning == "admitted"
         if self.dry_run.meaning != meaning or self.stored != is_admitted:
@@ -169,14 +172,14 @@ class QuotaAdmission:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAnswers:
-    """The admission results by pod name, and the ``spec`` of each recorded quota."""
+    """The results of the quota stage: the responses to each pod and the ``spec`` of each ResourceQuota, by name."""
 
     pods: Mapping[str, QuotaAdmission]
     quotas: Mapping[str, JSON]
 
 
 def parse(raw: Raw) -> QuotaAnswers:
-    """Parse the responses; raise ParseError unless the same quotas applied before and after them."""
+    """Parse the output of the quota stage. Raise ParseError if the quotas changed while the pods were submitted."""
     try:
         responses = {name: json.loads(text) for name, text in raw.items() if name.startswith("answer-")}
         items = json.loads(raw["pods-after.json"])["items"]
@@ -218,7 +221,7 @@ def _parse_pod_name(file: str) -> str:
 
 
 def parse_answer(response: Mapping[str, Any] | None) -> Response:
-    """Classify a response. Errors other than a refusal by a quota are inconclusive."""
+    """Classify kubectl's response to a pod's creation as admitted, refused by a quota, or inconclusive."""
     if response is None:
         return Response(meaning=None, message="not submitted")
     if response["exit"] == 0:
@@ -234,7 +237,7 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
 
 
 def _explain_unknown(pod: QuotaAdmission) -> UnknownPart | None:
-    """Return why no quota judged a pod, such as an earlier rejection, or None if the quotas answered."""
+    """Return why no quota admitted or refused a pod, such as a rejection by a LimitRange; None if a quota did."""
     for response in (pod.create, pod.dry_run):
         if response.is_other_rejection:
             cause = f"is unknown, because the pod was rejected before any quota judged it ({response.message})"
@@ -261,7 +264,7 @@ RECORD = Record[QuotaAnswers]([Collection("pods", POD, lambda answers: answers.p
 
 
 def tables(answers: QuotaAnswers, labels: Labels) -> list[Table]:
-    """Return a table of whether each pod was admitted. It also shows the dry runs if one had another result."""
+    """Return a table of whether each pod was admitted. Dry runs are shown if any differs from the real creation."""
     tones: dict[str, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
@@ -305,10 +308,10 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Return the pods that the lab's default quota will refuse, if it is applied beside quotas of the user.
+    """Predict which pods the lab's default quota (no BestEffort pods) will refuse, if the user has quotas as well.
 
-    `lab plan` warns about claims on them. Only pods that are BestEffort on every version are named, and none if a
-    LimitRange could change their class.
+    `lab plan` warns if a claim in CLAIM.md refers to such a pod. A pod is listed only if it is BestEffort on every
+    Kubernetes version. No pod is listed if there is a LimitRange, which could change the QoS classes.
     """
     specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
     is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1
@@ -320,10 +323,11 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
-    """Return the pods whose admission the lab's default quota decided, if it was added to the user's objects.
+    """Return the pods whose result depends on the lab's default quota, if that was applied beside the user's objects.
 
-    These are the pods that it refused. If they would have used up a user's quota on the number of pods, all pods
-    submitted after the first of them are included too. Claims on these pods get a warning.
+    These are the pods that the default quota refused. Had they been admitted, they might have exceeded a pod limit in
+    one of the user's quotas. In that case, every pod submitted after the first refusal is included too. A claim in
+    CLAIM.md about any of these pods gets a warning.
     """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
@@ -337,7 +341,7 @@ def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
 
 
 def _count_free_places(raw: Raw) -> Iterator[Fraction]:
-    """Yield how many further pods each of the user's quotas on the number of pods would have admitted."""
+    """Yield the unused part of each pod limit in the user's quotas: 2 for ``pods: 5`` with three pods admitted."""
     for quota in filter(_is_counted, _list_items(json.loads(raw["quota-after.json"]))):
         if quota["metadata"]["name"] == DEFAULT_QUOTA:
             continue

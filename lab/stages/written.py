@@ -1,6 +1,6 @@
 """Find the settings of cases.toml that a stage ignores, overrides or cannot work with, and tell the user.
 
-There is no list of the keys that have an effect. Instead, a pod is rendered with and without the key.
+To find out whether a pod's setting has an effect, the pod's manifest is rendered with and without that setting.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
 
 
 def validate(stage: Stage, experiment: Experiment) -> None:
-    """Raise UsageError for a pod that the stage could never measure, such as one with the name of a helper pod."""
+    """Raise UsageError for a pod that the stage cannot measure, such as one named like the lab's ``critical`` pod."""
     for name in stage.use.companions(experiment):
         if name in HELPERS and name in experiment.pods:
             subject = experiment.cases[name].origin or f"cases.{name}"
@@ -45,7 +45,10 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return a warning for each key of cases.toml that a stage ignores or overrides, and for each unused policy."""
+    """Return a warning for each key of cases.toml that a stage ignores or overrides.
+
+    Also warn about objects, such as a LimitRange, that do not apply to the pods because the namespaces differ.
+    """
     lines = policies.describe_unreached(stage, experiment)
     if not stage.use.settings:
         return lines
@@ -63,7 +66,10 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 
 
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
-    """Return warnings about pods that a ``planned`` stage leaves out by default, or that none of ``stages`` uses."""
+    """Return warnings about pods that are not measured.
+
+    A pod is reported if one of the ``planned`` stages leaves it out by default, or if none of ``stages`` uses it.
+    """
     lines = []
     unused = list(experiment.pods)
     for stage in stages:

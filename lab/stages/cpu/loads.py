@@ -18,26 +18,31 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""The key that a result's inputs have if the user has set the neighbour's number of busy processes.
+"""The key that marks a cpu result for which the user set the neighbour pod's ``busy`` (its number of busy processes).
 
-The manifest alone does not show this, as it can be the same with the default of one process per CPU.
+The key is stored with the result's inputs, because the manifest can look the same with the default of one process per
+CPU.
 """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand:
-    """The busy processes that the measured pod (``target``) and its neighbour must run in a valid CPU measurement.
+    """How many busy processes the measured pod (``target``) and the competing pod (``neighbour``) must run.
 
-    The defaults apply to stored measurements that do not record these numbers.
+    A CPU measurement with fewer is invalid. The defaults apply to stored measurements that lack these numbers.
     """
 
     target: int = 1
     neighbour: int = NEIGHBOURS
     cpus: int = NEIGHBOURS
     fills_node: bool = True
-    """Whether the neighbour alone keeps all CPUs busy. Otherwise, idle time is a result and no disturbance."""
+    """Whether the neighbour pod alone can keep all CPUs busy. Only then does idle time invalidate a measurement."""
     cgroup: str = "target-container"
-    """The cgroup whose CPU usage is the result: the first container's, or ``target-pod`` if another one is busy."""
+    """The cgroup whose CPU usage is reported for the measured pod.
+
+    ``target-container`` is the pod's first container. ``target-pod``, the whole pod, is used if another container is
+    busy.
+    """
 
 
 def select_neighbour(experiment: Experiment) -> str:
@@ -46,7 +51,7 @@ def select_neighbour(experiment: Experiment) -> str:
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
-    """Return the pods to compare, the baseline first."""
+    """Return the names of the pods whose CPU usage is compared. The first pod is the baseline."""
     others = tuple(name for name in experiment.pods if name != select_neighbour(experiment))
     return to_tuple(experiment.get_settings("cpu").compare, others)
 
@@ -60,15 +65,15 @@ def count_written(experiment: Experiment, name: str) -> int:
 
 
 def choose_default(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> int:
-    """Return how many busy processes a pod gets by default: one, or for the neighbour one per CPU and at least two."""
+    """Return a pod's default number of busy processes: 1 for a measured pod, ``max(2, cpus)`` for the competing pod."""
     return max(NEIGHBOURS, cpus) if name == select_neighbour(experiment) else 1
 
 
 def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> dict[str, Any]:
     """Return the settings for what a pod's first container does in the cpu stage, such as ``{"busy": 1}``.
 
-    These are the user's, with busy processes added if the pod has none. ``lives_s`` is reset, so that the container
-    does not exit during a measurement.
+    The settings come from cases.toml, with two changes. A pod without busy processes gets the default number.
+    ``lives_s`` (the container's lifetime) is reset, so that the container does not exit during a measurement.
     """
     case = experiment.cases[name]
     load = {key: getattr(case, key) for key in Load.__struct_fields__ if getattr(case, key) != getattr(Load(), key)}
@@ -86,16 +91,17 @@ def is_default(experiment: Experiment, name: str, cpus: int) -> bool:
 
 
 def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
-    """Return how many busy processes a pod should run. It is 1 if its template has a command of its own."""
+    """Return how many busy processes a pod should run. A pod whose template sets its own command counts as 1."""
     if SPIN.strip() not in str(experiment.render_spec(name, **choose_load(experiment, name, cpus))):
         return 1
     return count_written(experiment, name) or choose_default(experiment, name, cpus)
 
 
 def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
-    """Return the busy processes that must run while the named pod is measured, and which cgroup has the result.
+    """Return the conditions for measuring pod ``name``, such as 1 busy process in it and 2 in the competing pod.
 
-    ``pods`` has the specs as the API server stored them, because a LimitRange may have given the neighbour a CPU limit.
+    ``pods`` maps pod names to the specs that the API server stored. Those specs show whether a LimitRange gave the
+    competing pod a CPU limit, in which case the node may have idle CPUs.
     """
     neighbour = select_neighbour(experiment)
     processes = count_processes(experiment, neighbour, cpus)

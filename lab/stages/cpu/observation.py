@@ -20,9 +20,10 @@ from lab.stages.cpu.window import WindowUsage, parse_window
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Window:
-    """One try at measuring a pod's CPU usage in repetition number ``pair``. It is valid if it has no ``problems``.
+    """One try at measuring a pod's CPU usage. The measurement is valid if ``problems`` is empty.
 
-    ``number`` counts the tries, and is None if the pod was never measured. ``usage`` is None without readable output.
+    ``pair`` is the number of the repetition. ``number`` is the number of the try, or None if the pod was not measured
+    in that repetition. ``usage`` is None if there is no readable output.
     """
 
     pair: int
@@ -51,7 +52,10 @@ class Shares:
 
     @property
     def max_steal_difference(self) -> float | None:
-        """The most by which the pods' CPU steal time was allowed to differ. None for results before revision 7."""
+        """The stored limit on the difference between the pods' fractions of CPU steal time, such as 0.1.
+
+        It is None for results from before revision 7 of the lab's measuring method.
+        """
         limits = (window.usage.max_steal_difference for window in self.windows if window.usage)
         return next(limits, None)
 
@@ -91,7 +95,10 @@ def parse(raw: Raw) -> Shares:
 
 
 def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
-    """Return (repetition, pod) in execution order, from the order of the pods in each repetition, counted from 1."""
+    """Flatten the order of the pods in each repetition into (repetition number, pod name) tuples.
+
+    For example, ``[["a", "b"], ["b", "a"]]`` gives ``[(1, "a"), (1, "b"), (2, "b"), (2, "a")]``.
+    """
     turns = []
     for pair, names in enumerate(orders, start=1):
         turns += [(pair, str(name)) for name in names]
@@ -99,9 +106,9 @@ def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
 
 
 def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
-    """Return the stored measurements of a pod in repetition ``pair`` by try, such as ``{2: "1-web-2"}``.
+    """Find the stored CPU measurements of a pod in repetition number ``pair``, and map each try's number to its label.
 
-    The values are the parts of the file names between ``window-`` and ``.jsonl``.
+    For example, the file ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
     """
     pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
@@ -110,7 +117,7 @@ def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ValidWindow:
-    """A valid CPU measurement of a pod: the cores that it received, and the ``file:line`` of that value."""
+    """A valid CPU measurement of a pod. ``source`` locates its ``cores``, as in ``window-1-web-2.jsonl:24``."""
 
     pod: str
     cores: float
@@ -119,9 +126,10 @@ class ValidWindow:
 
 
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
-    """Return the measurement that counts for each repetition and pod of ``shares.turns``, or None if none is valid.
+    """Choose one CPU measurement for each (repetition, pod) in ``shares.turns``. An item is None if no try was valid.
 
-    It is the valid one with the least CPU steal time. In results before revision 7, it is the last valid one.
+    The valid try with the least CPU steal time is chosen. For results from before revision 7 of the lab's measuring
+    method, the last valid try is chosen.
     """
     valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:
@@ -140,7 +148,7 @@ def _to_valid(window: Window) -> ValidWindow:
 
 
 def list_valid(shares: Shares, pod: str) -> list[ValidWindow]:
-    """Return the CPU measurements of a pod that count: one for each repetition that has a valid one."""
+    """Return the valid CPU measurements of a pod, at most one per repetition, as :func:`select_valid` chooses them."""
     return [window for window in select_valid(shares) if window and window.pod == pod]
 
 
@@ -161,12 +169,15 @@ def describe_pod_steal(shares: Shares) -> str:
 
 
 def is_complete(shares: Shares) -> bool:
-    """Return whether the pods can be compared, because each has a valid CPU measurement in every repetition."""
+    """Return whether every pod has a valid CPU measurement in every repetition, which a comparison requires."""
     return None not in select_valid(shares) and all(group_cores(shares).values())
 
 
 def explain_missing(shares: Shares) -> str:
-    """Return which pod lacks a valid CPU measurement and why its last try failed, or an empty string if none does."""
+    """Return a clause that names a pod without a valid CPU measurement, and says why the last try failed.
+
+    Return an empty string if no measurement is missing.
+    """
     open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
     failed = [window for window in shares.windows if (window.pair, window.pod) in open_turns]
     if not failed:
@@ -179,7 +190,7 @@ def explain_missing(shares: Shares) -> str:
 
 
 def compute_ratio(shares: Shares) -> float | None:
-    """Return the median CPU usage of the last compared pod divided by that of the first, or None if that is unknown."""
+    """Return the last pod's median CPU usage divided by the first pod's, such as 0.095, or None if it is unknown."""
     received = group_cores(shares)
     if not is_complete(shares):
         return None

@@ -37,9 +37,10 @@ from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
-"""The difference in cores or in the ratio up to which reports show the results of two versions as one range.
+"""Reports merge the CPU results of two Kubernetes versions into one range if they differ by no more than this.
 
-``RELATIVE_NOISE`` of the value applies instead if that is larger.
+The limit applies to cores and to the ratio between pods. It rises to ``RELATIVE_NOISE`` times the value if that is
+larger.
 """
 WEIGHTS_CAPTION = (
     "The weights while each pod ran next to the neighbour. "
@@ -176,7 +177,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
 
 
 def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
-    """Format the range, over all measurements, of the cores that the named cgroups used together."""
+    """Add up the cores that the named cgroups used in each measurement, and format the range, such as ``0.02-0.05``."""
     totals = []
     for usage in usages:
         readings = [usage.cores.get(name) for name in names]
@@ -187,10 +188,11 @@ def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
 
 
 def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:
-    """Return the cgroups that compete for the CPU in a window, the pod's first, with their ``cpu.weight``.
+    """Return (cgroup, ``cpu.weight``) for the two cgroups that competed in a CPU measurement, the measured pod's first.
 
-    Pods of one QoS class compete with each other: ``[("target-pod", "20"), ("neighbour-pod", "39")]``. Otherwise their
-    slices do, such as ``besteffort`` and ``burstable``. A Guaranteed pod has no slice, and competes with those.
+    If both pods have the same QoS class, the pod cgroups compete: ``[("target-pod", "20"), ("neighbour-pod", "39")]``.
+    Otherwise the QoS slices compete, such as ``besteffort`` and ``burstable``. A Guaranteed pod has no QoS slice, so
+    its pod cgroup competes directly with the other pod's slice.
     """
     rivals = []
     for pod, qos in (("target-pod", usage.target_class), ("neighbour-pod", usage.neighbour_class)):
@@ -201,7 +203,10 @@ def list_rival_weights(usage: WindowUsage) -> list[tuple[str, str | None]]:
 
 
 def compute_share_by_weight(shares: Shares, pod: str) -> float | None:
-    """Return the cores that a pod should get by ``cpu.weight`` alone, if it and its neighbour could use every CPU."""
+    """Return the cores that ``cpu.weight`` alone would give a pod, if it and the competing pod could use every CPU.
+
+    For example, weights of 20 and 60 on a node with two CPUs give the pod 0.5 cores.
+    """
     window = next(iter(list_valid(shares, pod)), None)
     if window is None or None in (window.usage.target_class, window.usage.neighbour_class):
         return None
@@ -224,7 +229,7 @@ def _describe_idle(shares: Shares) -> str:
 
 
 def _describe_invalid(shares: Shares) -> str:
-    """Return a note with the number of invalid measurements and the reason for one of them, or an empty string."""
+    """Return a note that counts the invalid CPU measurements and gives an example cause; empty if all were valid."""
     invalid = [window for window in shares.windows if window.problems and window.number]
     if not invalid:
         return ""
@@ -266,7 +271,7 @@ def draw(axes: Any, columns: Columns, labels: Labels) -> None:
 
 
 def _list_requests(cells: Sequence[Shares]) -> list[float]:
-    """Return the different CPU requests in ascending order."""
+    """Return the distinct CPU requests of the measured pods, in cores and in ascending order."""
     requests = set()
     for shares in cells:
         for name in shares.compare:

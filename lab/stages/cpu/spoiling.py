@@ -16,10 +16,10 @@ LAUNCH_S = 1.0
 
 
 class SpoilWatch:
-    """Calls ``stop`` once other programs have used all the CPU time that they may use during a whole measurement.
+    """Calls ``stop`` as soon as other programs on this machine have used too much CPU for a measurement to be valid.
 
-    With 0.5 cores allowed for 20 s, that is after 10 s of CPU time: the measurement is invalid even if they stop at
-    once. ``other_cores`` is then their average usage until that moment.
+    For example, a limit of 0.5 cores over 20 s allows 10 s of CPU time. Once the programs have used more, the
+    measurement is invalid whatever happens next. ``other_cores`` then holds their average usage so far.
     """
 
     def __init__(self, params: Mapping[str, Any], max_other_cores: float, stop: Callable[[], None]) -> None:

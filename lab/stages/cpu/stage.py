@@ -1,8 +1,8 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour pod, one pod at a time.
 
-A *window* is one period in which one pod is measured. A *pair* is one repetition, with a window for every pod, in
-alternating or seeded random order. An invalid window is repeated after all others, and so is one with much more CPU
-steal time than the other pods had.
+A *window* is one period in which one pod is measured. A *pair* is one repetition, with a window for every pod. The
+order of the pods alternates between repetitions, or is random. Invalid windows are repeated at the end. A pod's windows
+are also repeated if it had much more CPU steal time than another pod.
 """
 
 from __future__ import annotations
@@ -55,14 +55,14 @@ from lab.stages.cpu.window import (
 )
 
 TRIES = 3
-"""How often the measurement of a pod is tried. Tries that fail because this machine is busy do not count."""
+"""The most tries at measuring a pod in one repetition. A try that fails because this machine is busy does not count."""
 LOWEST_STEAL_LIMIT = 0.2
-"""The fraction of CPU steal time that a valid measurement may have on a node of any size.
+"""The limit on the fraction of CPU steal time in a valid measurement on a large node.
 
-Small nodes are allowed more: 40 % with two CPUs, and 25 % with four.
+Small nodes have a higher limit: 0.4 with two CPUs, and 0.25 with four.
 """
 EVEN_STEAL = 0.05
-"""The most by which the pods' median fractions of CPU steal time may differ before measurements are repeated."""
+"""A pod is measured again if its median fraction of CPU steal time exceeds another pod's by more than this."""
 TURN_S = 31
 """The seconds that it takes to measure one pod once: its start, the warm-up and the measurement itself."""
 LOAD_START_S = 120.0
@@ -76,19 +76,25 @@ done | grep ') R '
 
 
 class Validity(enum.Enum):
-    """Whether a window (one period of CPU measurement) counts, or why not. The pod's CPU share never decides that."""
+    """Whether a CPU measurement is valid, or why it is not. This never depends on how much CPU the pod received."""
 
     VALID = enum.auto()
     SPOILED = enum.auto()
-    """Other programs on this machine used too much CPU. Measuring again uses up waiting time, but not a try."""
+    """Other programs on this machine used too much CPU. The lost time counts against the run's limit on waiting.
+
+    The measurement does not count against ``TRIES``.
+    """
     CROWDED = enum.auto()
-    """A local node had too much CPU steal time, although other programs were within their limit. It costs no try."""
+    """A local node had too much CPU steal time, although other programs on this machine were within their limit.
+
+    The measurement does not count against ``TRIES``.
+    """
     INVALID = enum.auto()
 
 
 @dataclass(frozen=True, slots=True)
 class WindowResult:
-    """Whether one CPU measurement is valid, the reasons if it is not, and its fraction of steal time if it is."""
+    """The outcome of one CPU measurement: ``reasons`` if it is invalid, or its ``steal`` fraction if it is valid."""
 
     validity: Validity
     reasons: tuple[str, ...] = ()
@@ -99,8 +105,8 @@ class WindowResult:
 class Turn:
     """The task of measuring one pod in one repetition, which can take several tries.
 
-    ``pair`` is the number of the repetition. ``windows`` counts the measurements so far, and ``failures`` those that
-    count against the limit of tries.
+    ``pair`` is the number of the repetition. ``windows`` is the number of tries so far. ``failures`` is the number of
+    tries that count against the limit, ``TRIES``.
     """
 
     pair: int
@@ -112,12 +118,12 @@ class Turn:
 
     @property
     def label(self) -> str:
-        """The repetition, pod and try of the newest measurement, for its file names, such as ``1-web-2``."""
+        """The label in the latest measurement's file names, such as ``1-web-2`` for repetition 1, pod web, try 2."""
         return f"{self.pair}-{self.pod}-{self.windows}"
 
 
 def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
-    """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
+    """Return, for each measured pod, how many CPUs a node needs to schedule that pod beside the competing busy pod."""
     neighbour = select_neighbour(experiment)
     reserved = _compute_request(experiment, neighbour) + _compute_request(experiment, "critical")
     # The kubelet reports an invalid value.
@@ -155,14 +161,14 @@ def _compute_request(experiment: Experiment, name: str) -> Fraction:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the measured pods, their busy neighbour, the critical pod and the other objects, by name."""
+    """Return the YAML, by name, of the measured pods, the competing pod, the ``critical`` pod and other objects."""
     names = (select_neighbour(experiment), *select_pods(experiment))
     pods = {name: experiment.render(name, **loads.choose_load(experiment, name)) for name in names}
     return pods | experiment.render_stage("cpu", "critical", "namespace")
 
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
-    """Return the settings that are stored with a result: the compared pods, baseline first, and the neighbour."""
+    """Return the settings to store with a cpu result: the names of the measured pods and of the competing pod."""
     neighbour = select_neighbour(experiment)
     settings: dict[str, Any] = {"stages/cpu.compare": list(select_pods(experiment)), "stages/cpu.neighbour": neighbour}
     if loads.count_written(experiment, neighbour):
@@ -171,7 +177,10 @@ def list_settings(experiment: Experiment) -> dict[str, Any]:
 
 
 def collect(ctx: StageContext) -> None:
-    """Measure each pod's CPU usage once per repetition. The busy neighbour is paused in between, so pods can start."""
+    """Measure each pod's CPU usage once per repetition, while a busy neighbour pod competes with it.
+
+    The neighbour is paused between measurements, so that it does not delay the start of the next pod.
+    """
     with displacement.prevent(ctx.cluster, ctx.experiment), shelter(ctx, "cpu") as sheltered:
         _run_windows(sheltered)
 
@@ -193,7 +202,8 @@ def _run_windows(ctx: StageContext) -> None:
 def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
     """Measure each pod in each repetition, and repeat invalid measurements.
 
-    Stop as soon as one runs out of tries or waiting time, because the comparison of the pods needs them all.
+    Stop early if a pod runs out of tries, or if the run may wait no longer for a quiet machine. The pods cannot be
+    compared once a measurement is missing.
     """
     pending = deque(turns)
     announced: set[Validity] = set()
@@ -231,9 +241,9 @@ def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) 
 
 
 def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
-    """Return the pod and repetition to measure again because it had more CPU steal time than other pods, or None.
+    """Return a pod's repetition to measure again, because the pod had more CPU steal time than another pod.
 
-    Every one of the ``turns`` must already have a valid measurement.
+    Return None if the steal times are similar, or no tries are left. All ``turns`` must have a valid measurement.
     """
     pods = {turn.pod for turn in turns}
     medians = {pod: statistics.median(turn.steal for turn in turns if turn.pod == pod) for pod in pods}
@@ -244,9 +254,9 @@ def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
 
 
 def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
-    """Log that a measurement was invalid, why, and that such measurements will be repeated.
+    """Log why a CPU measurement was invalid, and that such measurements will be repeated.
 
-    A short burst of other work can invalidate one without making the stage wait, so the user would see no other sign.
+    Without this message, the user would not notice when a short burst of load on this machine causes a repeat.
     """
     if result.validity is not Validity.SPOILED:
         reasons = " and ".join(result.reasons)
@@ -258,7 +268,10 @@ def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
 
 
 def _wait_until_quiet(ctx: StageContext, done: float) -> None:
-    """Wait until other programs use little enough CPU, or the run has no waiting time left. Only local nodes wait."""
+    """Wait until other programs on this machine use little enough CPU, or the run's limit on waiting is reached.
+
+    With a remote node, return at once.
+    """
     budget = ctx.wait_budget
     is_announced = False
     while budget.remaining_s and (cores := quiet.find_excess(ctx.load.snapshots, MAX_OTHER_CORES)):
@@ -309,9 +322,10 @@ def _count_cpus(ctx: StageContext) -> int:
 
 
 def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
-    """Wait until all busy processes of a pod are running, unless it has only the stage's default ones.
+    """Wait until all busy processes of a pod are running. Return at once if the pod has only the stage's default load.
 
-    A measurement watches only the processes that exist at its start, and a pod that fills memory starts them late.
+    A CPU measurement watches only the processes that exist when it starts. A pod that first fills memory starts its
+    busy processes late.
     """
     cpus = _count_cpus(ctx)
     if loads.is_default(ctx.experiment, name, cpus):
@@ -378,9 +392,9 @@ def _run_window(
 
 
 def _compute_max_steal(cpus: int) -> float:
-    """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus``.
+    """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus`` CPUs.
 
-    It includes the CPU that other programs may use, because a virtual machine sees that as steal time.
+    The limit includes the allowance for other programs on this machine, because the node sees their load as steal time.
     """
     return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)
 
@@ -396,7 +410,7 @@ def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
 
 
 def params(options: Options) -> dict[str, Any]:
-    """Return the stage's parameters for these flags, such as the number of repetitions and the seconds to measure."""
+    """Return the stage's parameters for the command-line options, such as ``pairs`` (repetitions) and ``window_s``."""
     return {
         "pairs": 1 if options.quick else options.reps,
         "order": options.order,

@@ -1,8 +1,9 @@
 """Estimate how much CPU the pods would have received without steal time, on any kind of node.
 
-A kernel either charges stolen time to the process that was running, or leaves it out. A pod that shows 0.51 cores with
-15 % steal time would therefore get 0.51 or 0.60 cores on an idle machine. `cores > 0.4` holds for both, and `cores >
-0.55` is UNKNOWN. Steal time that is the same for two pods cancels out in their ratio.
+Some kernels count stolen time as CPU usage of the running process, and others do not. A pod that shows 0.51 cores with
+15 % steal time would therefore get either 0.51 or 0.60 cores on an idle machine. A claim in CLAIM.md must hold for both
+figures: `cores > 0.4` passes, but `cores > 0.55` is UNKNOWN. If two pods have the same steal time, it does not affect
+the ratio of their cores.
 """
 
 from __future__ import annotations
@@ -17,17 +18,18 @@ from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
 UNEVEN_SHARE = 0.1
-"""The fraction by which a pod's steal time may differ from the node's average, which is all that is recorded."""
+"""How far a pod's CPU steal time is assumed to deviate from the node's, as a fraction. Only the node's is measured."""
 LEAST_MARGIN = 0.002
-"""The smallest relative margin around an estimate without steal time. It covers the rounding of the counters."""
+"""The smallest relative error assumed when a pod's cores are corrected for steal time. It covers counter rounding."""
 NOTABLE_STEAL = 0.05
-"""The fraction of CPU steal time from which reports mention it next to the cores that the pods received."""
+"""Reports mention CPU steal time beside the pods' CPU usage if it reaches this fraction."""
 
 
 def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
-    """Return the results that the cpu stage might have had without CPU steal time, so claims can be checked on each.
+    """Return several estimates of what the cpu stage would have measured without CPU steal time.
 
-    Return None if there was no steal time, or if a pod lacks a valid measurement.
+    The claims in CLAIM.md are checked against each estimate. Return None if there was no steal time, or if a pod lacks
+    a valid measurement.
     """
     steal = group_steal(shares)
     if not is_complete(shares) or not any(map(any, steal.values())):
@@ -48,9 +50,9 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 
 
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
-    """Return the results with each pod's cores increased by what it lost to CPU steal time.
+    """Return a copy of ``shares`` in which each pod's cores are corrected for steal time: 0.51 at 15 % becomes 0.60.
 
-    The pods in ``raised`` also get a margin of error added, and those in ``lowered`` get it subtracted.
+    A margin of error is then added for the pods in ``raised``, and subtracted for the pods in ``lowered``.
     """
     directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
     windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]
@@ -69,7 +71,10 @@ def _restore_window(window: Window, direction: int) -> Window:
 
 
 def write_note(shares: Shares) -> str:
-    """Return a clause about steal time that may have lowered the pods' cores visibly, or an empty string."""
+    """Return a note that CPU steal time may have lowered the pods' CPU usage.
+
+    The note is empty if the steal time stayed below ``NOTABLE_STEAL``, or if a measurement is missing.
+    """
     fractions = [fraction for pod_fractions in group_steal(shares).values() for fraction in pod_fractions]
     if not is_complete(shares) or max(fractions) < NOTABLE_STEAL:
         return ""

@@ -1,4 +1,4 @@
-"""Declare the values of the cpu stage for claims, reports and exports: the cores of each pod, and their ratio."""
+"""Declare the cpu stage's values for CLAIM.md, reports and exports: each pod's cores, and the ratio between pods."""
 
 from __future__ import annotations
 

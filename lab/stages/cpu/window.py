@@ -20,49 +20,53 @@ from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad,
 from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6
-"""The cores that other programs on this machine may use during a CPU measurement, which records this limit.
+"""The most cores that other programs on this machine may use during a CPU measurement.
 
-benchmarks/cpu_threshold.py is the source of the figure.
+Each measurement stores this limit. The figure comes from benchmarks/cpu_threshold.py.
 """
 MIN_BUSY = 0.95
 """The lowest CPU utilisation of the node in a valid measurement, if the neighbour pod can keep all CPUs busy."""
 MIN_RUNNING = 0.95
-"""The minimum fraction of samples in which all busy processes are runnable."""
+"""A CPU measurement is valid only if each pod's busy processes are all runnable in this fraction of the samples."""
 MAX_STEAL = 0.1
-"""The largest fraction of CPU steal time in a valid measurement that has no limit of its own on record.
+"""The largest fraction of CPU steal time in a valid measurement, unless another limit was stored with it.
 
 Under KVM, steal time includes the time that the node waits for the lab's own control plane.
 """
 MAX_STEAL_DIFFERENCE = 0.1
-"""The most by which the pods' fractions of CPU steal time may differ before every verdict gets a warning.
+"""If the pods' fractions of CPU steal time differ by more than this, the claims in CLAIM.md on CPU get a warning.
 
-Results record this limit from revision 7 on.
+Results store this limit from revision 7 of the lab's measuring method on.
 """
 MAX_OUTSIDE_PODS = 0.5
 """The most cores that a remote node may use outside its pods during a valid CPU measurement."""
 MAX_OTHER_PODS = 0.02
-"""The most cores that all pods except the measured one and its neighbour may use during a valid measurement."""
+"""The most cores that other pods may use together in a valid CPU measurement, besides the two competing pods."""
 MAX_GAP = 2.0
-"""The maximum gap between samples, in sampling intervals."""
+"""The longest gap between two samples of a valid CPU measurement, as a multiple of the sampling interval."""
 
 LIMITS = ("max_outside_pods", "max_other_cores")
-"""The keys in ``controller-*.json`` that hold a measurement's limits. They are passed to :func:`find_problems`."""
+"""The keys in ``controller-*.json`` for a CPU measurement's limits, which are passed to :func:`find_problems`."""
 GIVEN_UP = "given_up_at_other_cores"
-"""The key in ``controller-*.json`` for the cores that other programs used, if that ended the measurement early."""
+"""The key in ``controller-*.json`` that marks a CPU measurement as ended early because this machine was busy.
+
+Its value is the number of cores that other programs used.
+"""
 STEAL_DIFFERENCE = "max_steal_difference"
-"""The key in ``controller-*.json`` for the most by which the pods' CPU steal time may differ."""
+"""The key under which ``controller-*.json`` stores ``MAX_STEAL_DIFFERENCE``, the limit on unequal CPU steal time."""
 DEMAND = "demand"
-"""The key in ``controller-*.json`` for the busy processes that the pods should run. It exists from revision 10 on."""
+"""The key in ``controller-*.json`` for how many busy processes each pod should run. Older results lack it."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WindowUsage:
-    """The CPU usage in one window, a period in which a pod is measured next to a busy neighbour.
+    """The CPU usage in one window, a period in which a pod is measured next to a busy neighbour pod.
 
     ``cores`` maps cgroups such as ``target-pod`` to their usage, or to None if a counter is missing. ``line`` is the
-    line number of the last sample. ``busy``, ``steal`` and ``running`` are fractions. ``outside_pods`` is the cores
-    that the node used for anything but pods.
+    line of the last sample in ``window-*.jsonl``. ``busy`` and ``steal`` are fractions of the node's CPU time.
+    ``running`` has, for each pod, the fraction of samples in which its busy processes were all runnable.
+    ``outside_pods`` is the cores that the node used for anything but pods.
     """
 
     cores: Mapping[str, float | None]
@@ -86,10 +90,12 @@ class WindowUsage:
 def parse_window(
     text: str, load: str | None, params: Mapping[str, Any], target: str | None = None
 ) -> tuple[WindowUsage | None, tuple[str, ...]]:
-    """Parse one CPU measurement. Return its usage, or None if there is none, and the reasons why it is invalid.
+    """Parse one CPU measurement, and return (usage, reasons why the measurement is invalid).
+
+    The usage is None if the output is unusable; no error is raised. The reasons are empty for a valid measurement.
 
     ``text`` is the output of cpu_window.py. ``load`` is the text of ``controller-*.json``, with this machine's CPU load
-    and the limits that applied. ``target`` is the expected pod UID, if known. Unreadable output raises no error.
+    and the limits that applied. ``target`` is the expected pod UID, if known.
     """
     try:
         record = json.loads(load or "{}")
@@ -157,7 +163,8 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
 def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> float:
     """Return the seconds to add to the node's clock to get this machine's time.
 
-    Of all offsets that put the node's samples between the first and the last snapshot, it is the closest to zero.
+    The node wrote its ``entries`` between this machine's first and last ``snapshots``. The estimate is the smallest
+    correction that makes the timestamps agree with that.
     """
     min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
     max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]
@@ -177,7 +184,7 @@ def _compute_outside_pods(working_s: float, seconds: float, in_pods: float | Non
 
 
 def _compute_running_fraction(samples: Sequence[Record], name: str, processes: int) -> float:
-    """Return the fraction of the samples in which a pod has at least this many runnable processes."""
+    """Return the fraction of the samples in which a pod has at least ``processes`` runnable processes."""
     running = [sample for sample in samples if sample["running"][name] >= processes]
     return round(len(running) / len(samples), 4)
 

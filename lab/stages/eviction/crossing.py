@@ -1,8 +1,8 @@
-"""Choose a MemAvailable at which the kubelet sees memory pressure, and detect when it saw none.
+"""Choose how far to lower MemAvailable so that the kubelet sees memory pressure, and detect when it saw none.
 
-The hog, the process that fills the node's memory, steers by the kernel's MemAvailable. Unlike that estimate, the
-kubelet's ``memory.available`` includes the kernel's own memory and its reserves, and excludes the active page cache.
-Either figure can therefore be the higher one.
+The hog, the process that fills the node's memory, watches the kernel's MemAvailable. The kubelet watches its own
+figure, ``memory.available``, which counts the kernel's memory and reserves as available, and the active page cache as
+used. MemAvailable does the opposite, so either figure can be the higher one.
 """
 
 from __future__ import annotations
@@ -18,22 +18,22 @@ from lab.observe.lines import Record, filter_by_kind
 from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 
 SAFE_MIB = LEAST_MIB // 2
-"""The lowest MemAvailable to which the lab fills the node's memory.
+"""The lowest MemAvailable that the lab aims at when it fills the node's memory.
 
-Below it, the kernel reclaims the programs' code: the kubelet's ``memory.available`` hardly falls, and at 60 MiB an
-emulated kubelet stopped answering.
+Below this level, the kernel reclaims the code pages of running programs, and the kubelet's ``memory.available`` hardly
+falls. At 60 MiB, the kubelet of an emulated node stopped answering.
 """
 ROOMY_MIB = 200
-"""The MemAvailable that remains under pressure if the user adopts the eviction threshold that an error suggests."""
+"""When an error message suggests a higher eviction threshold, it chooses one that leaves this much MemAvailable."""
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""The least by which the kubelet's ``memory.available`` is assumed to gain on MemAvailable under pressure.
+"""Under memory pressure, ``memory.available`` minus MemAvailable is assumed to grow by at least this much.
 
-It gained this much on Debian's kernel, which reported no active page cache.
+The figure was measured on Debian's kernel, which reported no active page cache.
 """
 LAST_SAMPLES = 30
-"""How many of the last memory samples are evaluated. At one per second, they cover three eviction rounds."""
+"""How many of hog.py's last memory samples are evaluated. At one per second, they cover three eviction rounds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,9 +56,9 @@ class Available:
         return self.excess_mib + growth_mib + 2 * BLOCK_MIB
 
     def choose_target_mib(self, threshold_mib: int, highest_mib: int) -> int | None:
-        """Return a MemAvailable, at most ``highest_mib``, at which ``memory.available`` is below the threshold.
+        """Return the MemAvailable to aim at, so that the kubelet's ``memory.available`` falls below ``threshold_mib``.
 
-        Return None if MemAvailable would have to be dangerously low for that.
+        The target is at most ``highest_mib``. Return None if it would have to be dangerously low.
         """
         if SAFE_MIB + BLOCK_MIB + self.excess_mib > threshold_mib:
             return None
@@ -78,10 +78,11 @@ class Available:
 
 
 def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | None:
-    """Return the last memory figures if the memory hog failed because the kubelet saw no pressure, or else None.
+    """Detect that filling the node's memory failed because the kubelet saw no memory pressure.
 
-    MemAvailable was then below the eviction threshold, but the kubelet's ``memory.available`` was not. ``hog`` is the
-    output of node-scripts/hog.py, and ``config`` the kubelet configuration.
+    In that case, MemAvailable was below the eviction threshold but the kubelet's ``memory.available`` was not, and both
+    figures are returned. Otherwise, return None. ``hog`` is the output of node-scripts/hog.py, and ``config`` is the
+    kubelet configuration.
     """
     held = None if hog[-1]["ok"] else read_held(hog, config)
     if held is None:
@@ -91,9 +92,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
 
 def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return the median available memory in the last samples of hog.py, and the eviction threshold in MiB.
+    """Return (available memory, eviction threshold in MiB) at the end of the memory pressure.
 
-    Return None if none of those samples has the figures of both the kubelet and the kernel.
+    The available memory is the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if
+    no such sample has both the kubelet's and the kernel's figure.
     """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:

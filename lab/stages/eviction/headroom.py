@@ -1,6 +1,6 @@
-"""Check that the pods fit on the node without memory pressure, so that none is evicted before the stage causes it.
+"""Check that the pods fit on the node, so that none is evicted before the eviction stage creates memory pressure.
 
-The kubelet's ``availableBytes`` decides. Unlike MemAvailable, it counts active page cache as used.
+The check uses the kubelet's ``availableBytes``, which counts active page cache as used, unlike MemAvailable.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from lab.stages.eviction.threshold import select_threshold
 
 T = TypeVar("T")
 SAMPLE_S = 45.0
-"""The time limit for a new sample of the node's memory. The kubelet takes one every 10 to 20 seconds."""
+"""How long to wait for the kubelet to sample the node's memory again. It does so every 10 to 20 seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Headroom:
-    """The node's available memory before the pods start, what the pods will use, and the eviction threshold."""
+    """The memory that is available before the pods start, the memory that they will use, and the eviction threshold."""
 
     available_mib: int
     pods_mib: int
@@ -35,7 +35,7 @@ class Headroom:
 
     @property
     def left_mib(self) -> int:
-        """The memory above the threshold once the pods run; negative if they do not fit."""
+        """The available memory above the eviction threshold once the pods run; negative if they do not fit."""
         return self.available_mib - self.pods_mib - self.threshold_mib
 
     def describe(self) -> str:
@@ -49,10 +49,10 @@ class Headroom:
 def wait_for_sample(
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
-    """Poll the kubelet's stats summary. Return what ``read`` makes of the node's memory, and the summary's text.
+    """Poll the kubelet's stats summary for a sample of the node's memory. Return ``(read(sample), summary text)``.
 
-    The first sample can be outdated, so it is accepted only if ``is_enough`` holds for it. Otherwise this waits for the
-    next one, and may raise WaitTimeout.
+    The first sample can be outdated, so it is accepted only if ``is_enough(read(sample))`` is true. Otherwise, wait for
+    a newer sample, and raise WaitTimeout if none arrives.
     """
     times: set[str] = set()
 
@@ -72,10 +72,10 @@ def wait_for_sample(
 
 
 def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
-    """Return the node's memory figures; raise NodeError if pods that use ``pods_mib`` would alone cause evictions.
+    """Check that pods using ``pods_mib`` in total fit above the eviction threshold, and return the memory figures.
 
-    Return None if the kubelet gives no current figure. Its first sample can be older than the last reset of the node,
-    so only a later one can prove a shortage.
+    Raise NodeError if the pods do not fit. The kubelet's first sample can be outdated, so a shortage must show in a
+    newer sample. Return None if no such sample arrives in time.
     """
 
     def read(sample: pressure.NodeMemorySample) -> Headroom:

@@ -20,18 +20,18 @@ from lab.stages.eviction.headroom import wait_for_sample
 from lab.stages.eviction.threshold import SHORTAGE_MIB, SIGNAL, Threshold
 
 SPARED_HOLD_S = 30
-"""The seconds of memory pressure after only critical pods are left.
+"""How long the memory pressure continues once only critical pods are left.
 
-That gives the eviction manager three rounds in which to log that it refuses to evict them.
+That gives the eviction manager three rounds in which to log that it refuses to evict those pods.
 """
 
 
 def press(
     ctx: StageContext, started: Mapping[str, RunningPod], critical: set[str], threshold: Threshold, number: int
 ) -> None:
-    """Keep the node under memory pressure until only critical pods are left, and save the logs and objects.
+    """Keep the node under memory pressure until only critical pods are left. Then save logs, Pods, Node and Events.
 
-    ``number`` is that of the repetition. Raise NodeError if the eviction threshold cannot be crossed safely.
+    ``number`` is the repetition's number. Raise NodeError if the eviction threshold cannot be crossed safely.
     """
     target_mib = _choose_target_mib(ctx, threshold, number)
     cursor = ctx.get_journal_cursor()
@@ -72,7 +72,8 @@ def give_up(ctx: StageContext, reason: str) -> NoReturn:
 def _choose_target_mib(ctx: StageContext, threshold: Threshold, number: int) -> int:
     """Return the MemAvailable in MiB at which to hold the node, so that the kubelet sees memory pressure.
 
-    The kubelet's first sample can be older than the pods' allocations, so only a later one can lower this target.
+    The kubelet's first memory sample can predate the pods' allocations. If that sample calls for a lower target than
+    usual, a newer sample decides.
     """
     highest_mib = min(int(ctx.params["target_mib"]), threshold.target_mib)
 

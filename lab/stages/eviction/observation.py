@@ -15,7 +15,8 @@ from lab.stages.eviction.repetition import Repetition, parse_repetition, shorten
 class Evictions:
     """The parsed results of all repetitions of the eviction stage.
 
-    ``pods`` maps each pod's name to the name without the common prefix, which the eviction orders use.
+    ``pods`` maps each pod's name to the short name that the eviction orders use. A short name lacks the prefix that all
+    pods share: ``evict-a`` and ``evict-b`` become ``a`` and ``b``.
     """
 
     pods: Mapping[str, str]
@@ -23,7 +24,7 @@ class Evictions:
 
     @property
     def held(self) -> list[bool] | None:
-        """Whether the lab kept MemAvailable at its target, for each repetition. None if that is unknown for any."""
+        """For each repetition, whether the lab kept MemAvailable at its target. None if any answer is unknown."""
         return require_all([entry.held for entry in self.repetitions])
 
     @property
@@ -34,26 +35,29 @@ class Evictions:
 
     @property
     def orders(self) -> list[tuple[str, ...]] | None:
-        """The eviction order of the pods in each repetition. None unless all repetitions are valid and have one."""
+        """The eviction order of the pods in each repetition. None if an order is unknown or ``is_valid`` is false."""
         if not self.is_valid:
             return None
         return require_all([entry.order for entry in self.repetitions])
 
     @property
     def spared(self) -> list[tuple[str, ...]] | None:
-        """The pods that the kubelet refused to evict in each repetition, if all orders are known."""
+        """The pods that the kubelet refused to evict in each repetition. None if ``orders`` is None."""
         if self.orders is None:
             return None
         return [entry.spared for entry in self.repetitions]
 
     @property
     def rankings(self) -> list[tuple[str, ...]] | None:
-        """The pods as the kubelet first ranked them for eviction, in each repetition. None if one is missing."""
+        """The kubelet's first eviction ranking of the pods in each repetition. None if any ranking is missing."""
         return require_all([entry.first_ranking for entry in self.repetitions])
 
     @property
     def models(self) -> list[str] | None:
-        """The names of the candidate ranking rules that fit the eviction order of every repetition, if known."""
+        """The ranking rules that fit the eviction order of every repetition, such as ``["kubelet_source"]``.
+
+        The candidates are in ``lab.rules.ranking.MODELS``. The value is None if the answer is unknown.
+        """
         fitting = require_all([entry.models for entry in self.repetitions])
         if fitting is None or not self.is_valid:
             return None
@@ -62,7 +66,7 @@ class Evictions:
 
     @property
     def oom_kills(self) -> int | None:
-        """The number of the kernel's OOM kills in all repetitions, or None if it is unknown for any."""
+        """The total number of kernel OOM kills, or None if the number is unknown for any repetition."""
         kills = require_all([entry.oom_kills for entry in self.repetitions])
         return None if kills is None else sum(kills)
 
@@ -74,7 +78,7 @@ class Evictions:
 
 
 def parse(raw: Raw) -> Evictions:
-    """Parse every repetition."""
+    """Parse the raw output of all repetitions of the eviction stage."""
     plan = json.loads(raw["plan.json"])
     cases = plan["cases"]
     pods = {name.partition("/")[2]: short for name, short in shorten_names(cases).items()}
@@ -84,7 +88,10 @@ def parse(raw: Raw) -> Evictions:
 
 
 def explain_missing(evictions: Evictions) -> str:
-    """Return why values are missing: the first problem of a repetition, or why no ranking rule can be identified."""
+    """Return why some results of the eviction stage are unknown, or an empty string if there is no known reason.
+
+    The reason is the first problem of any repetition, or else why the eviction order cannot identify a ranking rule.
+    """
     for entry in evictions.repetitions:
         if entry.problems:
             return f"in repetition {entry.repetition}, {entry.problems[0]}"
@@ -98,6 +105,6 @@ T = TypeVar("T")
 
 
 def require_all(samples: Sequence[T | None]) -> list[T] | None:
-    """Return the values of all repetitions, or None if any is missing."""
+    """Return ``samples`` (one value per repetition) as a list, or None if it is empty or contains None."""
     known = [value for value in samples if value is not None]
     return known if known and len(known) == len(samples) else None

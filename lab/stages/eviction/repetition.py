@@ -25,17 +25,20 @@ from lab.rules.ranking import RankedPod
 from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
-"""The most by which the median MemAvailable after the first eviction may miss the level that the lab aims at."""
+"""A repetition is valid only if the median MemAvailable after the first eviction is this close to its target."""
 LEAST_DISTANCE_MIB = 2
-"""How much pods must differ in memory usage above their requests for their eviction order to identify a rule."""
+"""An eviction order can identify a ranking rule only if the pods' "usage minus request" differs by this much."""
 DRIFT_MIB = 12
-"""The most that a pod's working set may change under memory pressure before the predicted orders no longer apply."""
+"""If a pod's working set changes by more than this before its eviction, the predicted eviction orders do not apply."""
 CRITICAL_POD = "kube-system/critical"
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
 
 def shorten_names(cases: Sequence[str]) -> dict[str, str]:
-    """Map ``namespace/name`` to the name without the common prefix of all pods, such as ``evict-``."""
+    """Map each pod's ``namespace/name`` to a short name, which lacks the prefix that all pod names in ``cases`` share.
+
+    For example, the short names of ``evict-a`` and ``evict-b`` are ``a`` and ``b``.
+    """
     length = 0
     if len(cases) > 1:
         length = _find_common_prefix(cases).rfind("-") + 1
@@ -52,8 +55,8 @@ def _find_common_prefix(names: Sequence[str]) -> str:
 def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) -> list[RankedPod]:
     """Return what may decide each pod's eviction rank: its QoS class, memory request, working set and priority.
 
-    ``working_sets`` is the output of working_set.py, and ``pod_list`` the JSON of a PodList. Raise Missing if that
-    lacks one of the pods named in ``cases``.
+    ``working_sets`` is the output of working_set.py, and ``pod_list`` is the JSON of a PodList. Raise Missing if the
+    PodList lacks a pod that ``cases`` names.
     """
     polls = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")
     usage_bytes = polls[-1]["summary"]["pods"]
@@ -91,7 +94,7 @@ class Evicted:
     """One eviction in the kubelet's log.
 
     ``after_s`` is the time since the lab began to fill the node's memory. ``available_mib`` is the last
-    ``memory.available`` that the kubelet logged before it.
+    ``memory.available`` that the kubelet logged before the eviction.
     """
 
     pod: str
@@ -103,12 +106,14 @@ class Evicted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Repetition:
-    """The results of one repetition of the eviction stage. Unknown values are None, and ``problems`` explains them.
+    """The results of one repetition of the eviction stage. Unknown values are None, and ``problems`` says why.
 
-    Pods are named without their common prefix. ``spared`` are those that the kubelet refused to evict, and ``order`` is
-    the eviction order of the others. ``models`` are the candidate ranking rules that fit this order; ``undecided`` says
-    why the pods cannot tell them apart. ``held`` is whether the lab kept MemAvailable at its target, and ``held_mib``
-    is the median of MemAvailable.
+    ``spared`` lists the pods that the kubelet refused to evict, and ``order`` is the eviction order of the other pods.
+    Both use short names, such as ``a`` for ``evict-a``.
+
+    ``models`` names the ranking rules that fit the order, such as ``class_tiers`` (by QoS class). If the order cannot
+    identify a rule, ``undecided`` says why. ``held`` is whether the lab kept MemAvailable at its target, and
+    ``held_mib`` is the median MemAvailable.
     """
 
     repetition: int
@@ -199,11 +204,11 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
 def resolve_slow_kills(
     events: Sequence[EvictionEvent], names: Mapping[str, str]
 ) -> tuple[list[EvictionEvent], list[str]]:
-    """Convert kills that timed out into evictions; return the events and the names of those pods.
+    """Treat pod kills that timed out as evictions. Return (all events after that change, short names of those pods).
 
     After a timeout the kubelet logs "pod failed to evict", but ``evictPod`` in eviction_manager.go still returns true.
-    Such a pod is considered evicted only once its cleanup is logged, or a ranking no longer has it. Until then, the
-    kubelet can choose it again, which is no further eviction.
+    Such a pod counts as evicted only once its cleanup is logged, or the kubelet no longer ranks it. If the kubelet
+    chooses the same pod again before then, that does not count as a second eviction.
     """
     resolved: list[EvictionEvent] = []
     slow: list[str] = []
@@ -238,7 +243,7 @@ def _find_order(
     spared: Sequence[str],
     problems: list[str],
 ) -> tuple[str, ...] | None:
-    """Return the eviction order, or None if it is incomplete or contradicts the logged rankings."""
+    """Return the pods' eviction order, or None if it is incomplete or contradicts the kubelet's ranking."""
     order: list[str] = []
     head = ""
     resource = ""
@@ -270,14 +275,14 @@ def _find_order(
 
 
 def _list_completed(raw: Raw, number: int, cases: Sequence[str]) -> list[str]:
-    """Return the pods that ended by themselves."""
+    """Return the pods that exited by themselves (phase ``Succeeded``) in repetition ``number``."""
     file = f"{number}-pods-after.json"
     pods = parse_lab_pods(raw[file]) if file in raw else {}
     return [name for name, pod in pods.items() if name in cases and pod.status.phase == "Succeeded"]
 
 
 def _find_first_ranking(rankings: Sequence[Sequence[str]], names: Mapping[str, str]) -> tuple[str, ...] | None:
-    """Return the stage's pods in the order of the kubelet's first eviction ranking, or None if it lacks one."""
+    """Return the stage's pods in the order of the kubelet's first eviction ranking, or None if a pod is not in it."""
     pods = rankings[0] if rankings else ()
     first = tuple(names[pod] for pod in pods if pod in names)
     return first if sorted(first) == sorted(names.values()) else None
@@ -298,9 +303,10 @@ def _list_refused(events: Sequence[EvictionEvent]) -> tuple[str, ...]:
 
 
 def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
-    """Return the names of the candidate ranking rules that fit an eviction order, and an empty string.
+    """Find the ranking rules that fit an eviction order, and return (rule names, reason why they are unknown).
 
-    If the pods cannot tell the rules apart, return None and the reason. Without an order, there is no reason either.
+    Normally the reason is empty, as in ``(("kubelet_source",), "")``. If these pods cannot distinguish the rules, the
+    result is ``(None, reason)``. If ``order`` is None, the result is ``(None, "")``.
     """
     if order is None:
         return None, ""
@@ -318,9 +324,10 @@ def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> t
 def _explain_drift(
     hog: Sequence[Record], events: Sequence[EvictionEvent], names: Mapping[str, str], pods: Sequence[RankedPod]
 ) -> str:
-    """Return a sentence about a pod whose working set changed before its eviction, or an empty string.
+    """Return a clause about a pod whose working set changed before its eviction, or an empty string if none changed.
 
-    That can follow a restart or a loss of page cache. The predicted orders assume the earlier size, and do not apply.
+    A container restart or a loss of page cache can cause such a change. The predicted eviction orders then do not
+    apply, because they assume the earlier size.
     """
     waiting = {pod.name: pod.usage_bytes for pod in pods}
     samples = filter_by_kind(hog, "sample")
@@ -338,7 +345,7 @@ def _explain_drift(
 
 
 def _find_usage(samples: Sequence[Record], time_s: float) -> dict[str, int]:
-    """Return the working sets in the last sample before a moment."""
+    """Return each pod's working set in bytes, from the last sample before ``time_s``."""
     for sample in reversed(samples):
         if sample["t"] < time_s:
             sizes = sample.get("summary", {}).get("pods", {})
@@ -392,7 +399,10 @@ def _find_available(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> 
 
 
 def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
-    """Return the highest OOM kill count of vmstat, memory.events and the kernel log; None if one is incomplete."""
+    """Return the number of OOM kills during the memory pressure, or None if a source does not cover the whole period.
+
+    The sources are vmstat, memory.events and the kernel log. The highest count is used.
+    """
     lines = [line for line in kernel_log.splitlines() if KERNEL_OOM.search(line)]
     problems += [f"kernel log: {line.strip()}" for line in lines[:3]]
     begin = kernel_log.find("lab-hog press")
@@ -413,7 +423,7 @@ def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]
 
 
 def _compute_increase(counts: Sequence[int | None]) -> int | None:
-    """Return how much a counter rose, or None unless it was read at both ends."""
+    """Return the last reading of a counter minus the first, or None if either reading is missing."""
     if len(counts) < 2:
         return None
     first, *_, last = counts
@@ -430,7 +440,10 @@ def _parse_oom_count(text: str | None) -> int | None:
 def _time_first_decision(
     events: Sequence[EvictionEvent], evicted: Sequence[Evicted], start: float | None, names: Mapping[str, str]
 ) -> float | None:
-    """Return the seconds of memory pressure until the first eviction or, without one, the first refusal to evict."""
+    """Return the seconds from the start of the memory pressure to the first eviction, or None if that is unknown.
+
+    If no pod was evicted, the time runs to the kubelet's first refusal to evict a critical pod.
+    """
     if evicted:
         return evicted[0].after_s
     for event in events:
@@ -475,8 +488,8 @@ def _judge_critical_pods(
 ) -> bool | None:
     """Return whether the kubelet always ranked critical pods last for eviction, or None if that is unknown.
 
-    It is unknown if none was ranked, or if a pod that the lab did not create may explain another order. The
-    experiment's own critical pods are ignored: ``first_ranking`` shows their position.
+    The answer is unknown if no critical pod was ranked. It is also unknown if the critical pods were not last and the
+    rankings include pods that the lab did not create. Critical pods that the experiment itself defines are ignored.
     """
     ignored = critical.intersection(names)
     remaining = []

@@ -24,7 +24,7 @@ from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
 USAGE_NOISE_MIB = 6
-"""The difference between working sets up to which reports show the results of two versions as one range."""
+"""Reports merge a pod's working sets on two Kubernetes versions into one range if they differ by no more than this."""
 SPARED = "spared"
 TIMES_CAPTION = (
     "The times depend on the machine, on other nodes that share its cores, on the eviction threshold and on how fast "
@@ -51,7 +51,10 @@ def _is_spared(evictions: Evictions, pod: str) -> bool:
 
 
 def _compute_median_pods(repetitions: Sequence[Repetition]) -> list[RankedPod]:
-    """Return the pods with their median working set in whole MiB, so that a few pages do not decide a tie."""
+    """Return the pods, each with its median working set over the repetitions.
+
+    The size is rounded to whole MiB, so that a few pages do not decide the predicted eviction order.
+    """
     measured = [entry for entry in repetitions if entry.pods]
     if not measured:
         return []
@@ -102,7 +105,7 @@ def _format_positions(evictions: Evictions, pod: str) -> str:
 
 
 def _compare_with_classes(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
-    """Return a table of the measured eviction order beside the order by QoS class, which most people expect."""
+    """Return a table of the measured eviction order beside the order that the QoS classes would suggest."""
     titles = ["Evicted as number", "Predicted by QoS class"]
     entries = [entry for entry in _list_predictions(evictions, pods, labels).entries if entry.column in titles]
     has_rival = "class_tiers" in ranking.select_applicable_models(pods)
@@ -198,7 +201,7 @@ def notes(evictions: Evictions, labels: Labels) -> list[str]:
 
 
 def remarks(evictions: Evictions) -> list[str]:
-    """Return a note for each repetition whose eviction order cannot identify a ranking rule, with the reason."""
+    """Return a note for each repetition in which the eviction order cannot show how the kubelet ranks pods."""
     undecided = [entry for entry in evictions.repetitions if entry.undecided]
     return [
         f"repetition {entry.repetition}: the ranking model cannot be determined: {entry.undecided}"

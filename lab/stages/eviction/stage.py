@@ -1,8 +1,8 @@
 """The eviction stage: record the order in which the kubelet evicts pods under memory pressure.
 
 The *hog*, a process outside all pods, allocates memory until the node is below the eviction threshold. The order and
-the times come from the kubelet's log. They are compared with *ranking models*: candidate rules for the order, such as
-by QoS class.
+the times of the evictions come from the kubelet's log. The order is compared with *ranking models*: candidate rules
+such as "by QoS class" or "by usage over request".
 """
 
 from __future__ import annotations
@@ -45,17 +45,17 @@ from lab.stages.eviction.values import RECORD
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The kubelet flags that make cAdvisor sample the pods' working sets more often than every 10 to 20 seconds.
 
-The stage waits for two samples of each pod. The eviction manager keeps its own interval, and reads the node's memory on
-demand.
+This saves time, because the stage waits for two samples of each pod. The flags do not affect the eviction manager,
+which has its own interval and reads the node's memory on demand.
 """
 OVERHEAD_MIB = 1
-"""The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
+"""The memory that a pod uses beyond what it is told to allocate, for its shell, ``sleep`` and page tables."""
 SYSTEM_USAGE_MIB = 300
-"""The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
+"""The memory that a local node needs without pods: 230 MiB as measured, plus the kernel's reserves."""
 LARGEST_NODE_MIB = 1 << 20
-"""The memory that is assumed for a remote node before it exists.
+"""The memory size that validation assumes for a remote node that does not exist yet.
 
-It is so large that an eviction threshold in percent is refused only if it would be too low on every node.
+The size is huge, so that a threshold such as ``5%`` is refused only if it would be too low on every node.
 """
 HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
@@ -64,7 +64,8 @@ CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
 def validate(stage: str, setup: Setup) -> None:
     """Raise UsageError if the eviction stage cannot run with these pods, this node or this eviction threshold.
 
-    It is also raised if a claim asks which ranking rule fits the order, and the pods cannot tell the rules apart.
+    Also raise it if a claim in CLAIM.md asks which ranking rule the kubelet follows, but the eviction order of these
+    pods could not show that.
     """
     experiment = setup.experiment
     names = select_pods(stage, experiment)
@@ -83,7 +84,7 @@ def validate(stage: str, setup: Setup) -> None:
 
 
 def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
-    """Raise UsageError if a pod or one of its containers allocates as much as its limit."""
+    """Raise UsageError if the memory that a pod or one of its containers will allocate reaches its memory limit."""
     case = experiment.cases[name]
     first, *others = spec["containers"]
     allocations = [(spec, _compute_usage_mib(experiment, name)), (first, case.memory_mib)]
@@ -106,9 +107,10 @@ def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
 
 
 def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
-    """Return warnings about settings that may have no effect on the evictions.
+    """Return warnings about settings in cases.toml that may not work as intended in an eviction stage.
 
-    These are a ``lives_s`` that can end a container first, and an ``evictionSoft`` that ``evictionHard`` overtakes.
+    There are two cases. A short ``lives_s`` (a container's lifetime) can end the container before its eviction.
+    ``evictionSoft`` decides nothing if the stage also crosses ``evictionHard``.
     """
     lines = []
     for name in select_pods(stage, experiment):
@@ -135,7 +137,10 @@ def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold
 
 
 def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
-    """Raise UsageError if a claim asks which ranking rules fit (``models``), and these pods cannot tell them apart."""
+    """Raise UsageError if a claim in CLAIM.md reads ``models``, but these pods cannot distinguish the ranking rules.
+
+    ``models`` lists the rules that fit the eviction order, such as ``class_tiers`` (by QoS class).
+    """
     if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
         return
     specs = {name: spec for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES}
@@ -162,9 +167,10 @@ def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mi
 
 
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
-    """Return the names of the pods that the stage evicts: its ``pods`` in cases.toml.
+    """Return the names of the pods that an eviction stage evicts, from the stage's ``pods`` key in cases.toml.
 
-    Without that key, ``eviction`` takes the pods that allocate memory, or else all; ``eviction-priority`` takes none.
+    Without that key, ``eviction`` takes the pods that allocate memory, or all pods if none does. ``eviction-priority``
+    has no default pods.
     """
     default: tuple[str, ...] = ()
     if stage == "eviction":
@@ -241,7 +247,7 @@ def _compute_usage_mib(experiment: Experiment, case: str) -> int:
 def _reset_node(ctx: StageContext) -> None:
     """Delete the pods, drop the page cache and restart the kubelet, so that the memory pressure ends at once.
 
-    Without the restart, the kubelet would report it until ``evictionPressureTransitionPeriod`` has passed.
+    Without the restart, the kubelet would report MemoryPressure until ``evictionPressureTransitionPeriod`` has passed.
     """
     ctx.delete_pods(list(ctx.list_pods()))
     if error := page_cache.drop(ctx.host):
@@ -276,7 +282,8 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def params(options: Options) -> dict[str, Any]:
     """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
 
-    They assume the lab's default eviction threshold. Another threshold is recorded with the kubelet settings.
+    The values assume the lab's default eviction threshold. If the user sets another threshold, it is stored with the
+    kubelet settings and not here.
     """
     return {
         "threshold": EVICTION_THRESHOLD,

@@ -1,4 +1,4 @@
-"""Find the kubelet's eviction threshold for ``memory.available``, and how far below it the stage takes the node."""
+"""Find the kubelet's eviction threshold for ``memory.available``, and how far below it to push available memory."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
 SHORTAGE_MIB = 200
-"""How far below the eviction threshold the stage takes MemAvailable. A low threshold is only halved.
+"""How far below the eviction threshold the stage pushes MemAvailable, but at most to half of the threshold.
 
-The ``crossing`` module lowers the target further if the kubelet would not see a shortage.
+The ``crossing`` module lowers this target further if the kubelet would not see a shortage.
 """
 LEAST_MIB = 180
 """The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
 LONG_GRACE_S = 240
-"""The grace period from which the stage ignores ``evictionSoft``, provided that it can cross ``evictionHard``."""
+"""The stage ignores an ``evictionSoft`` whose grace period is at least this long, if it can cross ``evictionHard``."""
 UNITS_S = {"h": 3600, "m": 60, "s": 1}
 
 
@@ -30,8 +30,8 @@ UNITS_S = {"h": 3600, "m": 60, "s": 1}
 class Threshold:
     """An eviction threshold for ``memory.available``. ``setting`` is ``evictionHard`` or ``evictionSoft``.
 
-    ``mib`` is 0 if none is set. A soft threshold acts after ``grace_s``, and then gives a pod up to ``pod_grace_s`` to
-    stop.
+    ``mib`` is 0 if no threshold is set. With a soft threshold, the kubelet evicts after ``grace_s``, and gives a pod up
+    to ``pod_grace_s`` to stop.
     """
 
     setting: str
@@ -65,9 +65,10 @@ class Threshold:
 
 
 def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
-    """Return the eviction threshold of a kubelet configuration that the stage crosses: the higher of hard and soft.
+    """Return the eviction threshold that the stage will cross: the higher of ``evictionHard`` and ``evictionSoft``.
 
-    A soft one with a grace period of ``LONG_GRACE_S`` or more is chosen only if the hard one is too low to cross.
+    ``config`` is the kubelet configuration. If the soft threshold's grace period is ``LONG_GRACE_S`` or more, the hard
+    threshold is chosen, unless it is too low to cross safely.
     """
     hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
     soft_mib = _read_mib(config, "evictionSoft", capacity_mib)
@@ -103,6 +104,6 @@ def _read_mib(config: Mapping[str, Any], setting: str, capacity_mib: int) -> int
 
 
 def _parse_seconds(duration: str) -> float:
-    """Parse a duration such as ``1m30s``, without units below a second. The kubelet rejects an invalid one."""
+    """Return the seconds in a duration: 90 for ``1m30s``. Units below a second and invalid text are ignored."""
     parts = re.findall(r"(\d*\.?\d+)([hms])(?!s)", duration)
     return sum(float(number) * UNITS_S[unit] for number, unit in parts)

@@ -1,4 +1,4 @@
-"""Declare the values of the eviction stage for claims, reports and exports, such as the order and the times."""
+"""Declare the eviction stage's values for CLAIM.md, reports and exports, such as the eviction order and times."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ from lab.stages.eviction.repetition import Evicted, Repetition
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Victim:
-    """What happened to a pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
+    """A pod's outcome in one repetition of the eviction stage. ``position`` is 1 for the first pod to be evicted.
+
+    ``position`` and ``eviction`` are None if the pod was not evicted.
+    """
 
     repetition: Repetition
     short_name: str
@@ -48,7 +51,7 @@ def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
 
 
 def _to_lists(orders: list[tuple[str, ...]] | None) -> list[list[str]] | None:
-    """Convert tuples of pod names to lists, because claims compare them with list literals. None stays None."""
+    """Convert tuples of pod names to lists, because CLAIM.md compares them with list literals. None stays None."""
     return None if orders is None else [list(order) for order in orders]
 
 

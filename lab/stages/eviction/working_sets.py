@@ -1,4 +1,4 @@
-"""Wait until the kubelet reports the full working set of every pod, because its ranking depends on that."""
+"""Wait until the kubelet reports the full working set of every pod, because the eviction ranking depends on it."""
 
 from __future__ import annotations
 
@@ -18,29 +18,32 @@ from lab.stages.common.collecting.context import RunningPod, StageContext, descr
 from lab.stages.common.collecting.startup import explain_stuck
 
 STATUS_S = 20.0
-"""The time limit for the API server to learn why a pod stopped."""
+"""How long to wait for a stopped pod's status to say why the pod stopped."""
 PROCESSES_PER_MIB = 4
-"""How many busy shell processes fit in one MiB at least. It bounds what they add to a pod's working set."""
+"""At least this many busy shell processes fit in one MiB. The figure bounds their share of a working set."""
 
 
 def compute_file_mib(case: Case) -> int:
-    """Return the MiB of files that a pod's containers create. The kernel decides how much of that is working set."""
+    """Return the total size in MiB of the files that a pod's containers create.
+
+    The kernel decides how much of that size counts towards the pod's working set.
+    """
     return sum(load.file_mib + load.write_mib for load in case.list_loads())
 
 
 def _compute_extra_mib(case: Case) -> int:
     """Return the most that a pod's files and busy processes can add to its working set, in MiB.
 
-    Files count twice, to allow for the kernel's own records of them.
+    File sizes are doubled, to allow for the kernel's metadata.
     """
     processes = sum(load.busy for load in case.list_loads())
     return 2 * compute_file_mib(case) + processes // PROCESSES_PER_MIB
 
 
 def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
-    """Wait until the kubelet reports at least about ``sizes_mib`` as the working set of each pod.
+    """Wait until the kubelet reports that each pod's working set has roughly reached its size in ``sizes_mib``.
 
-    ``number`` is that of the repetition. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit.
+    ``number`` is the repetition's number. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit.
     """
     if any(compute_file_mib(ctx.experiment.cases[name]) for name in pods):
         _wait_steady(ctx, pods, sizes_mib, number)
@@ -48,7 +51,7 @@ def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[s
 
 
 def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
-    """Wait until no working set grows, because that of a pod with files has no size that is known in advance."""
+    """Wait until the pods' working sets stop growing. The final size is not predictable for a pod that writes files."""
     tolerance_bytes = int(ctx.params["tolerance_mib"]) * MIB
     rounds = itertools.count(1)
     previous: dict[str, int] = {}
@@ -96,7 +99,7 @@ def _wait_allocated(
 
 
 def _explain_stopped(ctx: StageContext, names: Sequence[str]) -> str:
-    """Wait for the final status of pods that have lost their cgroups, and describe it."""
+    """Return a description of why the named pods stopped, after a short wait for their final status."""
     reasons: dict[str, str] = {}
 
     def probe() -> tuple[bool, str]:
