@@ -1,1 +1,1 @@
-"""What the stages share: their interface, their context, and the creation of pods."""
+"""What all stages share: the ``Stage`` interface, and the code that creates pods and declares measured values."""

@@ -1,6 +1,7 @@
-"""The interface of a stage.
+"""The interface of a stage, which is one kind of measurement, such as ``cpu`` or ``quota``.
 
-Only ``collect`` does I/O. It saves raw output before anything parses it, so a stored attempt can always be re-judged.
+Only ``Stage.collect`` does I/O. It saves the raw output unparsed, so the lab can later check an edited claim in
+CLAIM.md against a stored measurement, without a node.
 """
 
 from __future__ import annotations
@@ -42,8 +43,8 @@ class Options:
 class Setup:
     """The input of ``Stage.validate``: what a run is about to measure.
 
-    ``cells`` are the Kubernetes versions with their feature gates. ``expressions`` are those of the claims about this
-    stage. ``node`` has the CPUs and memory of a local node, and is None for a remote one.
+    ``cells`` are the Kubernetes versions with their feature gates. ``expressions`` has the expressions of this stage's
+    claims in CLAIM.md. ``node`` has the CPUs and memory of a local node, and is None for a remote node.
     """
 
     experiment: Experiment
@@ -56,60 +57,66 @@ class Setup:
 class Disturbance(Generic[ObservationT]):
     """An influence from outside the node, such as CPU steal time, that changed the measured values.
 
-    Its size is known only within bounds, so ``alternatives`` lists observations that could have been made without it. A
-    claim is UNKNOWN if it passes on some of them and fails on others.
+    The size of the influence is known only within bounds. So ``alternatives`` lists several sets of values that an
+    undisturbed node might have given. A claim in CLAIM.md is UNKNOWN if it passes on some sets and fails on others.
     """
 
     cause: str
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """Whether a claim that the disturbance could have decided gets only a warning instead of UNKNOWN.
+    """Whether a claim in CLAIM.md gets only a warning, instead of UNKNOWN, if the disturbance could change its verdict.
 
     This is true for results that were measured before the lab accounted for disturbances.
     """
     is_severe: bool = False
-    """Whether the disturbance is so large that every claim gets a warning, even if its verdict is certain."""
+    """Whether the disturbance is so large that a claim in CLAIM.md gets a warning even if its verdict is certain."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stage(StagePods, Generic[ObservationT]):
     """One kind of measurement, such as ``cpu``. ``contributing/stages.md`` has a complete example.
 
-    A stage needs ``name``, ``pods`` and the required fields below; all others have defaults. The *observation* is what
-    ``parse`` returns. The *stamp* is the hash of the inputs of an attempt: results with different stamps are not mixed.
+    A stage needs ``name``, ``pods`` and the required fields below. All other fields have defaults.
+
+    An *attempt* is one stored measurement of a stage. The *observation* is an attempt's raw output as ``parse`` returns
+    it. The *stamp* holds the hashes of an attempt's inputs: reports do not mix attempts with different stamps.
     """
 
     # Required.
     title: str
     """The heading in reports, such as "QoS class: spec.resources, status and cgroup path"."""
     version: int
-    """Part of the stamp. Increment it when ``collect`` changes."""
+    """The version of ``collect``. Increment it after a change, so that reports do not mix old and new results."""
     scripts: tuple[str, ...]
-    """The files of ``node-scripts/`` that the stage runs. Their hashes are part of the stamp."""
+    """The files of ``node-scripts/`` that the stage runs. Their hashes are stored with each result."""
     manifests: Callable[[Experiment], dict[str, str]]
-    """Returns the YAML of everything that the stage applies, by name. Its hashes are part of the stamp."""
+    """Returns the YAML of everything that the stage applies, by name. The hashes are stored with each result."""
     collect: Callable[[StageContext], None]
     """Measures on the node and saves the raw output. No other function of a stage does I/O."""
     parse: Callable[[Raw], ObservationT]
-    """Returns the observation, with None for missing values. Raises ParseError if the raw output is malformed.
+    """Parses the raw output into the stage's measured values (the *observation*), with None for each missing value.
 
-    It never reads the experiment, which may have been edited since the measurement.
+    The function raises ParseError if the raw output is malformed. It never reads the experiment, which may have been
+    edited since the measurement.
     """
     record: Record[ObservationT]
-    """Declares the values of the observation, under the names that claims, `lab diff` and `lab export` use."""
+    """Declares the names and units of the measured values, for claims in CLAIM.md, `lab diff` and `lab export`."""
     tables: Callable[[ObservationT, Labels], list[Table]]
-    """Returns one version's part of the tables in all reports. It never raises."""
+    """Returns the tables of the values measured on one Kubernetes version, for all reports. It never raises."""
     notes: Callable[[ObservationT, Labels], list[str]]
-    """Returns the sentences below the tables, such as a value that no formula explains. It never raises."""
+    """Returns the notes below the stage's tables, for example on a value that no formula explains. It never raises."""
     seconds: Callable[[Experiment, Options], float]
-    """Estimates the duration of ``collect``, for the plan."""
+    """Estimates how many seconds ``collect`` takes, for the plan of a run."""
 
     # Further inputs. All but ``validate`` and ``configure`` are part of the stamp.
     settings: Callable[[Experiment], dict[str, Any]] | None = None
-    """Returns the values of cases.toml that change the measurement but no manifest. The default is the pods' order."""
+    """Returns the settings of cases.toml that change the measurement without changing a manifest.
+
+    The settings are stored with each result. If this is None, the ordered list of the stage's pods is stored instead.
+    """
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
-    """Returns the parameters that follow from the flags, such as ``{"reps": 3}``. They become ``ctx.params``."""
+    """Returns the stage's ``ctx.params``, such as ``{"reps": 3}``, for the given command-line flags."""
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the node scripts that only some experiments need."""
     validate: Callable[[Setup], None] = lambda setup: None
@@ -119,41 +126,52 @@ class Stage(StagePods, Generic[ObservationT]):
 
     # Reporting.
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
-    """Returns further notes, such as the formula used. The summary shows them, but the end of a run does not."""
+    """Returns further notes, such as the formula used. They appear in the summary, but not at the end of a run."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
-    """Replaces ``tables`` if the stage has too many values to show all. It also gets the names that claims use."""
+    """Replaces ``tables`` for a stage that has too many values to show them all.
+
+    The third argument has the words used in the stage's claims in CLAIM.md, such as ``oom_score_adj``.
+    """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     """Draws the stage's chart. Without it, the chart shows the first table."""
     format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
     """Returns a Markdown table of the pods before and after each upgrade of the node, if there was one."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
-    """Returns one clause that says why values are None, if the observation shows that."""
+    """Returns a clause that says why some measured values are None, or an empty string if the cause is unknown."""
     describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
-    """Returns one clause that says what outside the node has visibly changed the values, if anything has."""
+    """Returns a clause on an outside influence that changed the values, such as CPU steal time, or an empty string."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
-    """Returns the values that might have been measured without an outside influence. Claims are checked on each."""
+    """Returns the outside influence on the measurement, such as CPU steal time, or None if there was none.
+
+    The :class:`Disturbance` lists the values that an undisturbed node might have given. The claims in CLAIM.md are
+    checked on those values too.
+    """
 
     # Scheduling: when and where the stage runs, and whether it has to run again.
     quiet: bool = False
-    """Whether the stage needs this machine for itself. Other local nodes then wait while it measures."""
+    """Whether the stage needs the lab's machine for itself. Other local nodes then wait while the stage measures."""
     max_other_cores: float = MAX_OTHER_WORK
-    """How many cores other programs on this machine may use while a ``quiet`` stage measures.
+    """How many CPU cores unrelated programs may use on the lab's machine while a stage with ``quiet=True`` measures.
 
-    They may also use half of the cores that the node does not need.
+    The limit rises by half a core for each core that the node does not need. For example, with ``max_other_cores=0.1``
+    and two spare cores, the limit is 1.1 cores.
     """
     fits_one_core: bool = False
-    """Whether a local node may be pinned to one core for this stage. It is not, if the pods are meant to compete."""
+    """Whether a local node may be pinned to one core for this stage. Leave it False if the pods compete for CPU."""
     measures_time: bool = True
-    """Whether an attempt is invalid if the run was paused during it, for example because the laptop was suspended."""
+    """Whether a pause of the run, for example on a suspended laptop, makes the stage's measurement invalid."""
     needs_connection: bool = False
-    """Whether the lab polls the node for the result, so that an outage of the SSH connection counts as a pause too."""
+    """Whether the stage polls the node, so that an SSH outage invalidates the measurement just as a pause does."""
     checkpoint: str = ""
-    """The name of a raw file. Once it is saved, the attempt is stored as failed even after Ctrl-C or a node fault."""
+    """The name of the raw output file that makes an unfinished measurement worth keeping.
+
+    Once the stage has saved this file, Ctrl-C or a node fault does not discard the measurement: it is stored as failed.
+    """
     is_final: Callable[[ObservationT], bool] = lambda observation: False
     """Returns whether measuring again would leave the same values missing, as for a pod that has no node."""
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
-        """Return the measured values under the names by which claims read them, such as ``{"pods": {...}}``."""
+        """Return the measured values as a claim in CLAIM.md reads them, such as ``{"pods": {"web": {...}}}``."""
         return self.record.build_view(observation)
 
     def values(self, observation: ObservationT) -> list[Value]:
@@ -167,9 +185,9 @@ class Stage(StagePods, Generic[ObservationT]):
         options: Options,
         distro: str = "upstream",
     ) -> Stamp:
-        """Return the stamp of the stage: its version, parameters, settings, and hashes of scripts and manifests.
+        """Return the stamp, which identifies the inputs of a measurement. Reports do not mix different stamps.
 
-        Results with different stamps are not mixed in a report.
+        The stamp has the stage's version, parameters and settings, and the hashes of its scripts and manifests.
         """
         names = [*self.scripts, *self.extra_scripts(experiment)]
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
@@ -178,7 +196,11 @@ class Stage(StagePods, Generic[ObservationT]):
         return Stamp(inputs=inputs | self.hash_inputs(experiment))
 
     def hash_inputs(self, experiment: Experiment) -> dict[str, Any]:
-        """Return the part of the stamp that follows from the experiment's files."""
+        """Return the manifest hashes and the settings that the stage takes from the experiment's files.
+
+        For example, ``manifest/web`` maps to the SHA-256 of that manifest, and ``stages/class.pods`` to a list of pod
+        names. These entries become part of the stamp, which identifies the inputs of a measurement.
+        """
         if self not in experiment.stage_inputs:
             experiment.stage_inputs[self] = self._hash_loaded_files(experiment)
         inputs = dict(experiment.stage_inputs[self])
@@ -202,10 +224,10 @@ class Stage(StagePods, Generic[ObservationT]):
         return inputs
 
     def list_settings(self, experiment: Experiment) -> dict[str, Any]:
-        """Return the settings of cases.toml that belong in the stamp, by key, such as ``stages/class.pods``.
+        """Return the settings of cases.toml that are stored with a result, under keys such as ``stages/class.pods``.
 
-        They say which objects and pods the stage uses, and in which order. The hashes of the manifests do not show
-        that.
+        The settings say which objects and pods the stage uses, and in which order. The hashes of the manifests do not
+        show that.
         """
         objects = {f"stages/{self.name}.objects": list(experiment.select_objects(self.name))}
         if self.settings:

@@ -1,6 +1,6 @@
 """How a stage declares which of the user's pods it runs, and what it adds, such as helper pods or a quota.
 
-`lab plan`, the check of pod names in claims and the warnings beside verdicts all derive from this declaration.
+The lab uses this declaration for `lab plan`, to check the pod names in CLAIM.md, and to add warnings to verdicts.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from lab.experiment.substitution.decisions import Decision
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Addition:
-    """Something that the lab adds to an experiment and that decides measured values, such as its default quota.
+    """Something that the lab adds to an experiment and that affects measured values, such as the lab's default quota.
 
-    A claim that reads such a value gets a warning. ``decision`` names the values, and ``pods`` and ``steps`` say where
-    they are affected. ``steps`` is None if that is in every step.
+    A claim in CLAIM.md that reads an affected value gets a warning. ``decision`` names the affected values, ``pods``
+    the affected pods and ``steps`` the affected steps. ``steps`` is None if every step is affected.
     """
 
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
     evictions: int = 0
-    """How many pods the lab evicts on purpose, if this is its memory hog (a process that fills the node's memory).
+    """The number of evictions that the lab causes on purpose by filling the node's memory, or 0 if it causes none.
 
-    A claim that lists at least so many pods tests only their eviction order, and gets no warning.
+    A claim in CLAIM.md that lists at least this many pods tests only their eviction order, so it gets no warning.
     """
 
 
@@ -49,7 +49,8 @@ Absences = Mapping[str, Mapping[str, Absence]]
 class PodUse:
     """How a stage selects, changes and names the pods that it measures.
 
-    The functions that start with ``read`` take the raw output of a stored attempt, not the current experiment.
+    The ``read_*`` functions take the raw output of an attempt (one stored measurement of a stage). They do not see the
+    current experiment.
     """
 
     settings: tuple[str, ...] = ()
@@ -64,29 +65,30 @@ class PodUse:
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
     """Returns the settings that the stage imposes on the named pod, such as ``{"scheduled": False}``."""
     needs_running_pods: bool = False
-    """Whether the pods must run in the lab's namespace. One with ``scheduled = false`` is then a usage error."""
+    """Whether the stage's pods must run in the lab's namespace. If so, ``scheduled = false`` is a usage error."""
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
     """Returns a warning for each setting of cases.toml that the stage may not honour, such as ``evictionSoft``."""
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
-    """Returns the pods that run without being measured, such as the busy neighbour of the cpu stage."""
+    """Returns the pods that run without being measured, such as the busy pod that competes for CPU in the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
-    """Returns the names by which claims refer to the measured pods. If None, they are those of ``Stage.pods``."""
+    """Returns the names by which CLAIM.md refers to the measured pods. The default is ``Stage.pods``."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns how a claim must write a pod's name to find it in a measured list, or None to use ``name_pods``.
+    """Returns the correct spelling of a pod name that a claim in CLAIM.md looks for in a list such as ``ranked``.
 
-    It gets the name as the claim wrote it, and the name of the list. A list that comes from the kubelet's log may have
-    ``namespace/name``.
+    The arguments are the experiment, the pod name as written in the claim, and the name of the list. For example,
+    ``ranked`` comes from the kubelet's log, so the pod ``dns`` in kube-system must be written ``kube-system/dns``. If
+    the function returns None, the pod name is checked against ``name_pods`` instead.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
-    """Returns the names of the pods that an attempt measured, as claims write them, or None if that is unknown."""
+    """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns the attempt's containers as a claim names them in ``killed_containers``, such as ``web/app``."""
+    """Returns the containers in a stored measurement, spelt as in the list ``killed_containers``: ``web/app``."""
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
-    """Returns why pods took no part in steps of an attempt, by step name and then pod name."""
+    """Returns why pods took no part in steps of a stored measurement, by step name and then pod name."""
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
-    """Returns what the lab will add that decides measured values, such as its quota, for warnings in `lab plan`."""
+    """Returns the lab's additions that will affect measured values, such as its default quota, for `lab plan`."""
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
-    """Returns what the lab added in an attempt that decided measured values, for warnings beside the verdicts."""
+    """Returns the lab's additions that affected a stored measurement, such as its default quota, for warnings."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,9 +105,9 @@ class StagePods:
         return self.use.pod_list.format(stage=self.name)
 
     def list_used_pods(self, experiment: Experiment) -> tuple[str, ...]:
-        """Return the pods that the stage measures, and those that run beside them."""
+        """Return the names of the pods that the stage measures, and of the unmeasured pods that run beside them."""
         return self.pods(experiment) + self.use.companions(experiment)
 
     def name_pods(self, experiment: Experiment) -> Collection[str]:
-        """Return the pods that a claim may name."""
+        """Return the pod names that a claim in CLAIM.md may use for this stage."""
         return (self.use.name_pods or self.pods)(experiment)

@@ -1,1 +1,1 @@
-"""The policies that apply to a stage's pods, and what the API server has said about those pods."""
+"""The LimitRanges, quotas and other policies for a stage's pods, and the API server's responses to those pods."""

@@ -1,10 +1,10 @@
-"""Keep the user's policies away from the lab's helper pods, such as the busy neighbour of the cpu stage.
+"""Keep the user's policies away from the lab's helper pods, such as the pod that competes for CPU in the cpu stage.
 
-If a stage applies a LimitRange or another policy, its helper pods run in kube-system. An admission policy can also
-match that namespace, so it gets a match condition that exempts these pods.
+If a stage applies a LimitRange or another policy, the stage's helper pods run in kube-system. An admission policy can
+match kube-system too, so the lab adds a match condition that exempts the helper pods.
 
-A PriorityClass with ``globalDefault`` does apply to them, on purpose. Otherwise the user's pods would get a higher
-priority, and could preempt them.
+A PriorityClass with ``globalDefault`` does apply to the helper pods, on purpose. Otherwise the user's pods would get a
+higher priority, and could preempt the helper pods.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def load_objects(manifest: str) -> list[JSON]:
 
 
 def exempt(manifest: str) -> str:
-    """Return the manifest with a match condition in each admission policy that exempts the lab's helper pods."""
+    """Return the manifest with a match condition added to each admission policy, to exempt the lab's helper pods."""
     objects = load_objects(manifest)
     policies = [obj for obj in objects if obj["kind"] in ADMISSION_KINDS]
     for policy in policies:

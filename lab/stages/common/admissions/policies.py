@@ -1,8 +1,8 @@
 """Choose the namespaces in which a stage applies LimitRanges, quotas and the objects that pods refer to.
 
-A stage runs the pods of all manifests in one namespace, yet each pod should get only the policies of the namespace that
-its manifest names. So a LimitRange in ``shop`` is applied if the stage's pods are all in ``shop``, left out if none is,
-and a usage error if only some are. The rules are in :mod:`lab.experiment.reach`.
+A stage runs all pods in one namespace, whichever namespaces their manifests name. Yet each pod should get only the
+policies of its original namespace. So a LimitRange from ``shop`` is applied if all the stage's pods come from ``shop``,
+and is left out if none does. A mixture is a usage error. The rules are in :mod:`lab.experiment.reach`.
 """
 
 from __future__ import annotations
@@ -25,14 +25,18 @@ from lab.stages.common.pod_use import StagePods
 
 Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
-"""The namespaces in which a stage creates each object, if they differ from the one in its rendered manifest.
+"""Maps an object, such as a LimitRange, to the namespaces in which a stage creates it, such as ``("lab-quota",)``.
 
-An empty tuple means that the object is not created at all.
+An empty tuple means that the object is not created at all. An object that stays in the namespace of its rendered
+manifest has no entry.
 """
 
 
 def _list_objects(stage: StagePods, experiment: Experiment, influence: Influence) -> list[ResidentObject]:
-    """Return the objects that a stage or its steps apply and that act on pods in this way, for example as a policy."""
+    """Return the objects with the given ``influence`` on pods, among all objects that a stage or its steps apply.
+
+    For example, ``Influence.POLICY`` selects LimitRanges and ResourceQuotas.
+    """
     if not experiment.merges_namespaces:
         return []
     objects = []
@@ -43,7 +47,7 @@ def _list_objects(stage: StagePods, experiment: Experiment, influence: Influence
 
 
 def list_policies(stage: StagePods, experiment: Experiment) -> list[ResidentObject]:
-    """Return the LimitRanges and ResourceQuotas that a stage applies, if they can concern a pod."""
+    """Return a stage's LimitRanges and ResourceQuotas, except any that cannot affect pods, like a quota on Services."""
     return _list_objects(stage, experiment, Influence.POLICY)
 
 
@@ -64,7 +68,7 @@ def _describe_cases(names: Iterable[str], stage: StagePods, experiment: Experime
 
 
 def _list_submitted(experiment: Experiment) -> list[ResidentPod]:
-    """Return the pods of the dry-run stage, which are in a file of their own."""
+    """Return the pods that the dry-run stage submits. The experiment lists these pods in a separate file."""
     pods = []
     for name, item in dry_runs.read_items(experiment).items():
         written = reach.get_written_namespace(item.value)
@@ -78,18 +82,19 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the objects that a stage creates elsewhere than their rendered manifest says, with their namespaces.
+    """Return the target namespaces of each object that a stage moves, copies or leaves out.
 
-    These are the LimitRanges and quotas of :func:`find_policy_moves`, and the objects of :func:`find_copies`.
+    This combines :func:`find_policy_moves`, for LimitRanges and quotas, with :func:`find_copies`, for objects that pods
+    refer to, such as ConfigMaps.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the LimitRanges and quotas that must go to the namespace in which their pods really run.
+    """Return the LimitRanges and quotas that a stage must move to the namespace in which it runs the affected pods.
 
-    Each maps to that namespace, or to ``()`` if it concerns none of the stage's pods and is left out. Policies that a
-    step applies are not included.
+    Each policy maps to that namespace, such as ``("lab-quota",)``. A policy that affects none of the stage's pods maps
+    to ``()``, and is not created. Policies that a step applies are not included.
     """
     in_steps = _list_step_cases(stage, experiment)
     policies = [policy for policy in list_policies(stage, experiment) if policy.case not in in_steps]
@@ -97,9 +102,9 @@ def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
 
 
 def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the objects of ``kube-*`` namespaces that must also exist where the pods that refer to them run.
+    """Return the objects that must be copied from a ``kube-*`` namespace, because pods elsewhere refer to them.
 
-    Each maps to all its namespaces, such as ``("kube-system", "lab")`` for a ConfigMap.
+    Each object maps to all the namespaces in which it is created, such as ``("kube-system", "lab")`` for a ConfigMap.
     """
     if experiment.leaves_objects_behind:
         return {}
@@ -113,10 +118,10 @@ def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Expe
 
 
 def format_moves(case: str, moves: Moves) -> str:
-    """Return a comment such as ``# LimitRange: lab`` for each object of a case that goes to other namespaces.
+    """Return a YAML comment, such as ``# LimitRange: lab``, with the target namespaces of a manifest's moved objects.
 
-    A case is a named entry of the experiment. The comment is hashed with its manifest, so that results measured with
-    the objects in different namespaces are not mixed.
+    ``case`` is the manifest's name in the experiment. The comment is hashed together with the manifest. So reports do
+    not mix results that were measured with the objects in different namespaces.
     """
     lines = []
     for obj, namespaces in moves.items():
@@ -126,10 +131,10 @@ def format_moves(case: str, moves: Moves) -> str:
 
 
 def apply_moves(case: str, manifest: str, moves: Moves) -> str:
-    """Return a manifest with each object repeated for each namespace that ``moves`` gives it.
+    """Return the manifest with a copy of each object in every namespace that ``moves`` lists for the object.
 
-    ``case`` is the manifest's name in the experiment. Objects without any namespace in ``moves`` are dropped, so the
-    result can be empty.
+    ``case`` is the manifest's name in the experiment. An object that maps to ``()`` is dropped, so the returned
+    manifest can be empty.
     """
     by_kind = {obj.kind: namespaces for obj, namespaces in moves.items() if obj.case == case}
     if not by_kind:
@@ -142,7 +147,7 @@ def apply_moves(case: str, manifest: str, moves: Moves) -> str:
 
 
 def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
-    """Return warnings about objects that do not apply to pods because their namespaces differ.
+    """Return a warning for each object that misses pods because the object and the pods are in different namespaces.
 
     For example, a LimitRange applies to no pod, or a pod without a namespace refers to a ConfigMap in kube-system. A
     warning about the whole experiment is worded the same for every stage, so that reports show it once.
@@ -171,7 +176,10 @@ def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
-    """Return the end of a warning that advises adding ``namespace`` to these pods, or an empty string without any."""
+    """Return the advice to add ``namespace`` to the manifests of ``pods``, as the end of a warning.
+
+    Return an empty string if ``pods`` or ``namespace`` is empty.
+    """
     if not pods or not namespace:
         return ""
     names = ", ".join(pod.name for pod in pods)
@@ -180,7 +188,10 @@ def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
 
 
 def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
-    """Return why a stage cannot give each pod exactly the policies of its namespace, or an empty string."""
+    """Return why a stage cannot give each pod exactly the LimitRanges and quotas of the pod's original namespace.
+
+    Return an empty string if there is no such conflict.
+    """
     policies = [policy for policy in list_policies(stage, experiment) if policy.written]
     if not policies:
         return ""
@@ -230,9 +241,10 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return, by pod name, how the stage's LimitRanges and quotas act differently than in the user's cluster.
+    """Return how the stage's LimitRanges and quotas act differently on each pod than they would in the user's cluster.
 
-    For example, a quota counts only one replica of a workload. Each difference maps to the kinds or pods concerned.
+    For example, ``{"web": {ONE_REPLICA: ["web"]}}`` says that a quota counts only one replica of ``web``. The lists
+    name the pods or the kinds of policy that a difference concerns.
     """
     policies = list_policies(stage, experiment)
     if not policies:

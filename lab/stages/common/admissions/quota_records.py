@@ -1,4 +1,4 @@
-"""Read what `lab try` stored about quotas: their usage, and the rollouts that it tried under them."""
+"""Read what `lab try` stored about ResourceQuotas: their usage, and whether Deployment rollouts fit into them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
-    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources of pods and their PVCs."""
+    """A ResourceQuota after the lab has submitted all replicas. ``used`` covers only pods and their PVCs."""
 
     name: str
     hard: dict[str, str]
@@ -43,7 +43,11 @@ def _is_counted(resource: str, used: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RolloutResult:
-    """A sentence on whether a Deployment's rollout fits into the quotas, and whether it cannot replace any pod."""
+    """Whether a Deployment's rollout fits into the ResourceQuotas.
+
+    ``text`` is the answer for users, such as "a rollout's surge of 1 pod fits". ``is_stuck`` means that the rollout
+    cannot replace any pod.
+    """
 
     text: str
     is_stuck: bool = False
@@ -57,7 +61,7 @@ class QuotaNamespace:
     quotas: list[Quota]
     rollouts: dict[str, RolloutResult]
     error: str
-    """Why the quotas could not be read."""
+    """Why the ResourceQuotas could not be read, or an empty string if they were read."""
 
     @property
     def stuck(self) -> list[str]:
@@ -85,9 +89,9 @@ def read_quota_namespaces(raw: Raw) -> dict[str, QuotaNamespace]:
 
 
 def judge_rollout(trial: JSON) -> RolloutResult:
-    """Return whether a rollout of a Deployment fits into the quotas, such as "a rollout's surge of 1 pod fits".
+    """Return whether a Deployment's rollout fits into the quotas, with a text like "a rollout's surge of 1 pod fits".
 
-    ``trial`` is the stored record of how many replicas and surge pods the API server admitted.
+    ``trial`` is the stored JSON that says how many replicas and surge pods the API server admitted.
     """
     if "error" in trial:
         return RolloutResult(f"cannot tell whether a rollout fits: {trial['error']}")

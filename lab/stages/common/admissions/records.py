@@ -1,4 +1,4 @@
-"""Read the stored dry runs of the user's pods, and the changes that the lab made to run them (substitutions)."""
+"""Read the stored server-side dry runs of the user's pods, and the lab's changes to those pods (substitutions)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ STATIC_PREFIX = "static-pod-"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Admission:
-    """The stored result of a server-side dry run of a pod as the user wrote it. ``qos`` is None if it was rejected."""
+    """The stored result of a server-side dry run of a pod, in the form in which the user wrote the pod.
+
+    ``qos`` is the pod's QoS class, or None if the API server rejected the pod.
+    """
 
     qos: str | None
     warnings: list[str]
@@ -29,7 +32,7 @@ class Admission:
     """A sentence for each change that the lab made to the pod, as worded at the time of the measurement."""
     effects: dict[str, SubstitutionEffect] = field(default_factory=dict)
     dropped: list[str] = field(default_factory=list)
-    """The fields that the API server did not store. Releases up to 0.5.0 did not record them."""
+    """The pod's fields that the API server dropped. Empty in results from version 0.5.0 of the lab or earlier."""
     edited: EditedPod | None = None
     """The pod's spec before and after the lab's changes. None unless the API server accepted both forms."""
     replicas: JSON | None = None
@@ -37,19 +40,19 @@ class Admission:
     """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
     is_rollout_stuck: bool = False
     owner_rejection: str = ""
-    """Why the API server rejected the pod's workload, such as its Deployment, or an empty string.
+    """Why the API server rejected the pod's workload, such as its Deployment. Empty if there was no such rejection.
 
-    If the workload's manifest is merely incomplete, its pod is run all the same.
+    If the workload's manifest is merely incomplete, the lab still runs the pod.
     """
 
     @property
     def admitted_pods(self) -> int | None:
-        """How many replicas of the workload were admitted before one was rejected. None if none was rejected."""
+        """How many replicas the API server admitted before it rejected one, or None if it rejected no replica."""
         return self.replicas["admitted"] if self.replicas and self.replicas["rejection"] else None
 
     @property
     def remarks(self) -> list[str]:
-        """What the API server warned about or dropped, and whether the replicas and a rollout fit into the quotas."""
+        """Sentences on API server warnings, dropped fields, and whether the replicas and a rollout fit the quotas."""
         lines = [f"API server warning: {text}" for text in self.warnings]
         if self.owner_rejection and self.qos:
             lines.append(
@@ -77,7 +80,10 @@ def _describe_replicas(replicas: JSON) -> str:
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
-    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no result needs them."""
+    """Return the last stored dry run of each pod, by pod name, from the raw files ``admission-*``.
+
+    Unreadable files are skipped, because no measured value depends on them.
+    """
     admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
     stuck: list[str] = []
@@ -132,7 +138,8 @@ def _read_edited(record: JSON) -> EditedPod | None:
 def format_static_pod(pod: Substituted) -> str:
     """Return the JSON that records a static pod's spec before and after the lab's changes.
 
-    Other pods have this in the record of their dry run, but a static pod does not pass through admission.
+    For other pods, both specs are stored with the pod's dry run. A static pod has no dry run, because it does not pass
+    through admission.
     """
     record = {
         "pod": pod.pod["metadata"]["name"],
@@ -144,7 +151,10 @@ def format_static_pod(pod: Substituted) -> str:
 
 
 def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
-    """Return the spec of each accepted or static pod before and after the lab's changes, such as another image."""
+    """Return each pod's spec before and after the lab's changes, such as a replaced image, by pod name.
+
+    Only static pods and pods that the API server accepted are included.
+    """
     pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
     for name in raw:
         if name.startswith(STATIC_PREFIX):
@@ -161,7 +171,7 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
 def list_notes(raw: Raw, labels: Mapping[str, str], *, with_substitutions: bool = True) -> list[str]:
     """Return the report's notes on the admission of each pod, such as warnings of the API server.
 
-    With ``with_substitutions``, the changes that the lab made to the pods follow.
+    With ``with_substitutions``, also return a note on each change that the lab made to a pod, such as a replaced image.
     """
     admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
     notes = []

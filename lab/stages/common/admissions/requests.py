@@ -16,7 +16,7 @@ NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not
 
 
 def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
-    """Submit a pod to ``namespace`` as a dry run. Return the response if Pod Security rejects it, or else None.
+    """Submit a pod to ``namespace`` as a dry run. Return the response if Pod Security rejects the pod, or else None.
 
     Other rejections are ignored, because the pod's ServiceAccount and policies exist only in the lab's namespace.
     """

@@ -24,7 +24,7 @@ _PROBE_POLICY = {
 
 
 def wait_for_quotas(ctx: StageContext) -> None:
-    """Wait for the status of every quota in the lab's namespace. Admission ignores a quota without one."""
+    """Wait until every ResourceQuota in the lab's namespace has a status. Until then, admission ignores the quota."""
 
     def probe() -> tuple[bool, str]:
         quotas = list_quotas(ctx.kubectl, NAMESPACE)
@@ -39,10 +39,10 @@ def _is_counted(quota: JSON) -> bool:
 
 
 def wait_for_policies(ctx: StageContext) -> None:
-    """Wait until the API server enforces the ValidatingAdmissionPolicies, which no status field reports.
+    """Wait until the API server enforces the ValidatingAdmissionPolicies. No status field reports when it does.
 
-    The API server loads all policies at once. So this adds a temporary policy, and submits a PodTemplate as a dry run
-    until that policy warns about it.
+    The API server loads all policies at once. So this function adds a temporary policy that warns about PodTemplates,
+    and submits a PodTemplate as a dry run until the warning appears.
     """
     items = []
     for kind, spec in _PROBE_POLICY.items():

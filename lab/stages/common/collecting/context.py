@@ -37,18 +37,18 @@ NO_DEADLINE = Deadline(math.inf)
 POD_START_S = 400.0
 POD_STOP_S = 240.0
 USUAL_S = 10.0
-"""The time within which pods usually start or stop."""
+"""The seconds within which pods usually start or stop."""
 POLICY_S = 3.0
-"""The seconds to wait after changing an admission policy. The API server recompiles them once per second.
+"""The seconds to wait after changing an admission policy. The API server recompiles its policies once per second.
 
 See ``policySource`` in k8s.io/apiserver.
 """
 REJECTED = "rejected: "
-"""The prefix of the reason why a pod does not run, if the API server rejected it. Stored results contain it."""
+"""The start of the lab's message about a pod that the API server has rejected. Stored results contain this text."""
 REJECTION_WORDS = ("(Forbidden)", " is invalid")
 """How kubectl reports that the API server has rejected an object."""
 REJECTED_OBJECTS = "rejected-objects.txt"
-"""The raw file with a line for each optional object that could not be created. Usually absent."""
+"""The raw output file that lists the optional objects that a stage could not create. The file is usually absent."""
 
 MEASURE_SCRIPT = """\
 out=$1 limit=$2
@@ -84,7 +84,7 @@ That saves time: the lab's containers ignore SIGTERM, and the kubelet waits at l
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunningPod:
-    """A running pod. ``container_id`` is that of its first container."""
+    """A running pod. ``container_id`` is the ID of the pod's first container."""
 
     name: str
     uid: str
@@ -92,20 +92,20 @@ class RunningPod:
 
 
 class SubstitutionError(NodeError):
-    """The lab's changes to a pod, such as its busybox image, cannot yield a pod equivalent to the original."""
+    """Raised if the lab's changes to a pod, such as its busybox image, cannot give a pod equivalent to the original."""
 
 
 class PodGate:
     """The hooks that check pods before a stage creates them. This base class lets every pod through.
 
-    ``AdmissionGate`` in ``lab.preparation`` overrides them to submit the user's original pods to the API server.
+    ``AdmissionGate`` in ``lab.preparation`` overrides the hooks to submit the user's original pods to the API server.
     """
 
     @contextmanager
     def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
-        """Wrap the creation of the ``new`` pods, and yield their names in the order in which to create them.
+        """Yield the names of the ``new`` pods in the order in which the ``with`` block is to create them.
 
-        ``kept`` are the pods that the stage also needs, but that already exist.
+        ``kept`` names the stage's other pods, which already exist.
         """
         yield new
 
@@ -121,9 +121,12 @@ class PodGate:
 class StageContext:
     """What a stage uses while it measures: the cluster, the experiment, and methods to manage pods and save output.
 
-    ``save(name, text)`` stores a file of raw output immediately. ``params`` are the result of ``Stage.params``.
-    ``progress(text)`` logs a line; ``status(text, done)`` reports the current activity and the completed fraction. The
-    methods name a pod by its case (its entry in the experiment), and ``changes`` override that case's settings.
+    ``save(name, text)`` stores a file of raw output immediately. ``params`` comes from ``Stage.params``, such as
+    ``{"reps": 3}``. ``progress(text)`` logs a line. ``status(text, done)`` reports the current activity and the
+    completed fraction.
+
+    A *case* is a named entry of the experiment, such as the pod ``web``. The methods take the names of cases. The
+    keyword arguments ``changes`` override settings of the case.
     """
 
     cluster: Cluster
@@ -134,21 +137,22 @@ class StageContext:
     progress: Callable[[str], None]
     status: Callable[[str, float], None] = lambda text, done: None
     logs_causes: bool = True
-    """Whether the cause of a failure is logged at once. Otherwise the report of the run gives it."""
+    """Whether the reason why a pod does not start is logged at once. Otherwise the run's report gives the reason."""
     load: LoadLog = field(default_factory=LoadLog)
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
     problems: list[str] = field(default_factory=list)
-    """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
+    """The errors after which the stage continued, such as a pod that did not start. They explain UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
-    """The pods that a retry would not start either, because they were rejected, do not fit or crash.
+    """The pods that did not start and would fail again on a retry, because they are rejected, do not fit or crash.
 
-    The eviction stage adds ``hog`` if it cannot safely put the node under memory pressure.
+    The eviction stage adds ``hog``, its pod that fills the node's memory, if the stage cannot safely cause memory
+    pressure.
     """
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The manifests of the objects other than pods that are now applied. All stages on a node share this mapping.
+    """The manifests of the currently applied objects, other than pods. All stages on a node share this mapping.
 
-    A key is the name of a case (an entry of the experiment) and the text of ``policies.format_moves`` for it, which
-    changes if the objects go to other namespaces.
+    A key is ``(name, comment)``: the object's name in the experiment, and the comment from ``policies.format_moves``,
+    such as ``# LimitRange: lab``. So the key changes if a later stage puts the object into another namespace.
     """
     gate: PodGate = field(default_factory=PodGate)
 
@@ -168,9 +172,9 @@ class StageContext:
         return self.host.run(Command(argv=argv, timeout_s=timeout_s, repeatable=repeatable))
 
     def measure(self, name: str, save_as: str, *args: str, timeout_s: float) -> tuple[str, str]:
-        """Run a script of ``node-scripts/`` in a systemd slice of its own, and save its output as ``save_as``.
+        """Run a script of ``node-scripts/`` in a systemd slice of its own, and save its output as the file ``save_as``.
 
-        Return the output and an error message, which is empty if the script succeeded.
+        Return ``(stdout, error message)``. The error message is empty if the script succeeded.
         """
         output = f"{PROJECT_FOLDER}/out/{save_as}"
         script = f"{PROJECT_FOLDER}/node-scripts/{name}"
@@ -187,7 +191,7 @@ class StageContext:
         self.host.run(Command(argv=STOP_MEASURING, check=False))
 
     def explain_error(self, error: LabError) -> str:
-        """Return the message of an error. For a timeout, add the evidence if the node was short of CPU time."""
+        """Return an error's message. If a timeout occurred while the node was short of CPU time, say so too."""
         return self._explain_delay(str(error)) if isinstance(error, WaitTimeout) else str(error)
 
     def _explain_delay(self, text: str) -> str:
@@ -200,7 +204,10 @@ class StageContext:
         return {pod["metadata"]["name"]: pod for pod in items}
 
     def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
-        """Create and delete pods until exactly these are running in the lab's namespace, or raise NodeError."""
+        """Create and delete pods until only the pods named in ``cases`` run in the lab's namespace.
+
+        Return the running pods by name. Raise NodeError if a pod does not start.
+        """
         self.delete_other_pods(cases)
         running, failures = self.start_pods(cases, **changes)
         if failures:
@@ -208,7 +215,7 @@ class StageContext:
         return running
 
     def add_pod(self, case: str, **changes: Any) -> RunningPod:
-        """Start an additional pod, or raise NodeError."""
+        """Start the pod named ``case`` beside the existing pods. Raise NodeError if the pod does not start."""
         running, failures = self.start_pods([case], **changes)
         if failures:
             raise NodeError(describe_failures(failures))
@@ -223,7 +230,10 @@ class StageContext:
         self.delete_pods(others)
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
-        """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
+        """Create each named pod unless it exists, and do not wait for it to start.
+
+        Return a mapping from the name of each pod that could not be created to the reason.
+        """
         existing = self.find_pods(cases)
         stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
         self.delete_pods(stale)
@@ -243,7 +253,10 @@ class StageContext:
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Submit the named pod for admission. Return why it must not be created, or an empty string if it may be."""
+        """Submit the named pod for admission, and return why the pod must not be created, such as ``rejected: ...``.
+
+        Return an empty string if the pod may be created.
+        """
         try:
             rejection = self.gate.admit(self, name, changes)
         except (SubstitutionError, CommandError) as error:
@@ -254,7 +267,7 @@ class StageContext:
         return REJECTED + format_rejection(rejection.stderr)
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
-        """Return whether an existing pod must be recreated, because its first container runs another command."""
+        """Return whether an existing pod must be recreated, because its first container lacks the wanted command."""
         if self.experiment.cases[name].namespace != NAMESPACE:
             return False
         wanted = self.experiment.render_spec(name, **changes)
@@ -270,10 +283,13 @@ class StageContext:
             self.kubectl.create(_get_last_object(manifest))
 
     def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
-        """Create the named pods unless they exist, and wait. Return the running ones, and why the others do not run.
+        """Create the named pods unless they exist, and wait for them to start.
 
-        Pods that memory pressure evicts or keeps off the node are created again once it has ended. If that happens a
-        second time, raise NodeError.
+        Return ``(running, failures)``, both by pod name: the running pods, and the reason why each other pod does not
+        run.
+
+        If memory pressure evicts a pod or keeps it off the node, the pod is created again after the pressure has ended.
+        If the pressure displaces a pod a second time, raise NodeError.
         """
         failures, pods, stuck = self._create_and_wait(cases, changes)
         if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
@@ -297,7 +313,11 @@ class StageContext:
     def _create_and_wait(
         self, cases: Sequence[str], changes: Mapping[str, Any]
     ) -> tuple[dict[str, str], dict[str, JSON], dict[str, str]]:
-        """Return why pods were not created, the existing pods, and why some of them do not run."""
+        """Create the named pods and wait for them to start. Return three mappings by pod name.
+
+        The first has the reason for each pod that was not created. The second has the Pod objects that exist. The third
+        has the reason for each created pod that does not run.
+        """
         failures = self.create_pods(cases, **changes)
         pods, stuck = self._wait_started([name for name in cases if name not in failures])
         return failures, pods, stuck
@@ -313,7 +333,8 @@ class StageContext:
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create the named pod without waiting for it to start, and return the API server's response.
 
-        If the API server rejects the pod as the user wrote it, return that rejection instead.
+        The pod is first checked as the user wrote it, without the lab's changes. If the API server rejects that form,
+        return the rejection and create nothing.
         """
         if rejection := self.gate.admit(self, name, changes):
             return rejection
@@ -321,7 +342,10 @@ class StageContext:
         return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
 
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
-        """Return the Pod objects of the named pods that exist, each from the namespace that the experiment gives it."""
+        """Return the Pod objects of the named pods, by name. A pod that does not exist is left out.
+
+        Each pod is looked up in the namespace that the experiment gives it.
+        """
         items = self.kubectl.get("pods", "-A")["items"]
         pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
         found = {}
@@ -332,7 +356,10 @@ class StageContext:
         return found
 
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
-        """Wait until each named pod runs or is stuck. Return the Pod objects, and why some do not run, by name."""
+        """Wait until each named pod runs or is stuck.
+
+        Return two mappings by pod name: the Pod objects, and the reason for each pod that does not run.
+        """
         deadline = Deadline.after(POD_START_S)
         watch = StartWatch(self.kubectl)
         reported: set[str] = set()
@@ -362,7 +389,7 @@ class StageContext:
         return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 
     def apply_objects(self, stage: StagePods, **changes: Any) -> None:
-        """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
+        """Apply the objects that a stage needs, such as a PriorityClass, and delete leftovers of earlier stages."""
         moves = policies.find_moves(stage, self.experiment)
         wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage.name)]
         if self.applied.keys() != set(wanted):
@@ -415,7 +442,7 @@ class StageContext:
             self.wait_deleted(names)
 
     def kill_pods(self, names: Sequence[str], namespace: str = NAMESPACE) -> None:
-        """Start the deletion of pods that are no longer measured, without waiting for it."""
+        """Request the deletion of the named pods and kill their processes. Do not wait until the pods are gone."""
         pods = [pod for name, pod in self.list_pods(namespace).items() if name in names]
         uids = [pod["metadata"]["uid"].replace("-", "_") for pod in pods]
         self.kubectl.request_deletion(namespace, names)
@@ -435,7 +462,8 @@ class StageContext:
     def wait_healthy(self, *, allow_other_taints: bool = False) -> None:
         """Wait until the node is Ready and has neither memory pressure nor taints. Drop the page cache if needed.
 
-        ``allow_other_taints`` is for stages in which a taint of the experiment's kubelet settings is a result.
+        With ``allow_other_taints``, only the memory-pressure taint counts. Use this flag if the experiment's kubelet
+        settings may taint the node, and the stage is to observe that.
         """
 
         def may_drop() -> bool:
@@ -456,9 +484,10 @@ class StageContext:
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self, *, wait: bool = True) -> None:
-        """Wait for a healthy node, and start the system-cluster-critical pod that stands in for CoreDNS.
+        """Wait for a healthy node, and start ``critical``, the system-cluster-critical pod that stands in for CoreDNS.
 
-        With ``wait=False``, other pods can start alongside it; call this again before measuring.
+        With ``wait=False``, only create the pod, so that other pods can start at the same time. In that case, call this
+        method again before measuring.
         """
         self.wait_healthy()
         status = read_status(self.list_pods("kube-system").get("critical"))
@@ -480,7 +509,7 @@ class StageContext:
         return journal.find_end(self.host)
 
     def read_journal(self, cursor: journal.JournalPosition, *, unit: str | None) -> str:
-        """Return the journal of a unit, or of the kernel if ``unit`` is None, after a cursor."""
+        """Return the node's journal after ``cursor`` for a systemd unit, or for the kernel if ``unit`` is None."""
         return journal.read_after(self.host, cursor, unit)
 
     def get_node_json(self) -> str:
@@ -497,10 +526,13 @@ def poll(
     interval_s: float = 0.5,
     trust_s: float = 0.0,
 ) -> T:
-    """Call ``probe`` until the first item of its result is neither None nor False, and return that item.
+    """Call ``probe`` until it gives a value that is neither None nor False, and return that value.
 
-    The second item describes the current state, for the WaitTimeout at the deadline. NodeFault is raised if a
-    Kubernetes component exits. That check takes CPU time from the pods, so it is skipped for the first ``trust_s``.
+    ``probe`` returns ``(value, state)``, such as ``(False, "remaining: web")``. At the deadline, WaitTimeout is raised
+    with the last state.
+
+    NodeFault is raised if a Kubernetes component has exited. Checking the components takes CPU time from the pods, so
+    the check is skipped for the first ``trust_s`` seconds.
     """
     trusted = Deadline.after(trust_s)
 
@@ -528,5 +560,5 @@ def _read_running(name: str, pod: JSON) -> RunningPod:
 
 
 def _get_last_object(manifest: str) -> str:
-    """Return the last YAML document of a manifest, which is the pod. Those before it have already been applied."""
+    """Return the last YAML document of a manifest, which is the pod. The earlier documents are already applied."""
     return manifest.rpartition("\n---\n")[2]

@@ -1,7 +1,7 @@
 """Prevent and detect unintended memory pressure that evicts a stage's pods or keeps them off the node.
 
-Such an event must not be recorded as the pods' behaviour. If the pods write files themselves, their page cache and the
-resulting pressure are part of the measurement, and are left alone.
+Such an eviction must not be recorded as the pods' behaviour. The exception is an experiment whose pods write files:
+their page cache and the resulting pressure are part of the measurement, so this module does nothing.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[
 
 
 def find_displaced(cluster: Cluster, experiment: Experiment, pods: Iterable[JSON]) -> list[str]:
-    """Return the pods that memory pressure has evicted, or has kept from being scheduled or admitted."""
+    """Return the names of the pods that memory pressure has evicted, or has kept from being scheduled or admitted."""
     if experiment.writes_to_disk:
         return []
     names = []

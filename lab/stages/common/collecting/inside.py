@@ -1,6 +1,7 @@
-"""Collect what containers see from inside: Downward API variables, memory volumes and the outcome of writes.
+"""Collect what containers see from inside: Downward API variables, memory volumes and the outcome of file writes.
 
-node-scripts/pod_inside.py reads these values. It runs, and is hashed as an input, only if a pod has any.
+node-scripts/pod_inside.py reads these values. The script runs, and counts as an input of the measurement, only if a pod
+has such values.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ..
 
 
 def validate_writes(experiment: Experiment) -> None:
-    """Raise UsageError if cases.toml tells a container to write a file (``write_mib``) where it cannot."""
+    """Raise UsageError if ``write_mib`` in cases.toml tells a container to write to a path that it cannot write to."""
     for name in experiment.pods:
         case = experiment.cases[name]
         for container in case.containers:
@@ -42,14 +43,14 @@ def validate_writes(experiment: Experiment) -> None:
 
 
 def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
-    """Read and save what the containers see from inside, for the pods in ``pod_list``, the JSON of a PodList."""
+    """Read and save what containers see from inside, such as Downward API variables. ``pod_list`` is a JSON PodList."""
     pods = [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]
     if pods:
         ctx.save(prefix + inside.INSIDE_FILE, _read(ctx, pods))
 
 
 def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
-    """Wait until every container that writes has finished doing so, or is reported as not running."""
+    """Wait until every container with ``write_mib`` in cases.toml has written its file, or is not running."""
 
     def probe() -> tuple[bool, str]:
         listed = parse_pod_list(ctx.kubectl.get_text("pods", "-A"))
@@ -84,7 +85,7 @@ def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
 
 
 def _build_request(pod: ListedPod) -> JSON:
-    """Return what the node script is to read in a pod."""
+    """Return the request that tells pod_inside.py which environment variables and memory volumes to read in a pod."""
     containers = []
     for container in pod.containers:
         if container.status.is_running and container.status.id:

@@ -1,4 +1,4 @@
-"""Run the lab's helper pods in kube-system, where the user's LimitRanges and quotas do not apply to them."""
+"""Run the lab's helper pods, such as its CPU load, in kube-system, away from the user's LimitRanges and quotas."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from lab.stages.common.collecting.context import StageContext
 
 @contextmanager
 def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
-    """Yield a context that creates the stage's helper pods in kube-system, away from the user's policies.
+    """Yield a StageContext that creates the stage's helper pods in kube-system, away from the user's policies.
 
-    Those pods are deleted after the block, because the next stage would not look for them there. If the stage applies
-    no namespaced object and no admission policy, ``ctx`` is yielded unchanged.
+    The helper pods are deleted after the ``with`` block, because the next stage would not look for them in kube-system.
+    If the stage applies no namespaced object and no admission policy, ``ctx`` is yielded unchanged.
     """
     experiment = ctx.experiment
     kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}

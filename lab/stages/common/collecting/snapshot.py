@@ -14,12 +14,12 @@ from lab.stages.common.pod_use import StagePods
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Extras:
-    """The hooks by which a stage saves more than the Pod objects and cgroup files. By default, they do nothing."""
+    """The hooks by which a stage saves more than the Pod objects and cgroup files. The default hooks do nothing."""
 
     wait: Callable[[StageContext], None] = lambda ctx: None
-    """Runs when the pods have started, before anything is read."""
+    """Runs after the pods have started and before anything is read, for example to wait for file writes."""
     save: Callable[[StageContext, str, str], None] = lambda ctx, pod_list, prefix: None
-    """Saves further raw files. It gets the JSON of the PodList, and the prefix for the names of the files."""
+    """Saves further raw output files. The arguments are the context, the PodList as JSON, and a file name prefix."""
 
 
 NO_EXTRAS = Extras()
@@ -38,7 +38,10 @@ def collect(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS) -> 
 
 
 def measure_pods(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS) -> dict[str, str]:
-    """Apply the stage's objects, start its pods and save a snapshot. Return why pods did not start, by their name."""
+    """Apply the stage's objects, start its pods, and save the Pod objects and cgroup files.
+
+    Return a mapping from the name of each pod that did not start to the reason.
+    """
     names = stage.pods(ctx.experiment)
     ctx.apply_objects(stage)
     if any(policy.counted for policy in policies.list_policies(stage, ctx.experiment)):
@@ -55,7 +58,10 @@ def measure_pods(ctx: StageContext, stage: StagePods, extras: Extras = NO_EXTRAS
 def save(
     ctx: StageContext, names: Sequence[str], running: Mapping[str, RunningPod], extras: Extras, prefix: str = ""
 ) -> None:
-    """Save the PodList of all namespaces and the cgroups of the named pods, in files that start with ``prefix``."""
+    """Save the PodList of all namespaces as ``pods.json``, and the cgroups of the named pods as ``cgroups.jsonl``.
+
+    ``prefix`` is put before both file names.
+    """
     extras.wait(ctx)
     pod_list = ctx.kubectl.get_text("pods", "-A")
     ctx.save(f"{prefix}pods.json", pod_list)

@@ -25,14 +25,14 @@ from lab.rules.statuses import (
 )
 
 CONFIRM_S = 3.0
-"""The seconds for which a pod must be stuck before that is reported. The scheduler's and kubelet's caches may lag."""
+"""How many seconds a pod must stay stuck before the lab reports it. The scheduler's and kubelet's caches may lag."""
 SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available")
-"""Parts of Kubernetes messages about obstacles that often go away, as when a node, driver or namespace is new."""
+"""Phrases in Kubernetes messages that mark an often temporary obstacle to a pod's start, such as a new node's taint."""
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
-"""The waiting reasons of a container whose image is unavailable. They are the lab's fault and decide no claim."""
+"""The waiting reasons of a container whose image is unavailable. The lab blames these on its node, not on the pod."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
 """Matches what is removed from an event's message: the container runtime's error prefixes and IDs."""
 
@@ -52,7 +52,7 @@ class StuckCause(enum.Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stuck:
-    """Why a pod does not run. ``reason`` and ``message`` are those of Kubernetes; ``text`` is only for people."""
+    """Why a pod does not run. ``reason`` and ``message`` come from Kubernetes; ``text`` is shown to users."""
 
     cause: StuckCause
     text: str
@@ -70,7 +70,7 @@ class Stuck:
 
     @property
     def is_slow_to_clear(self) -> bool:
-        """Whether the obstacle may go away by itself, but only after more than a few seconds, like a FailedMount."""
+        """Whether the pod's obstacle, such as a FailedMount, may clear by itself but take more than a few seconds."""
         is_normal_at_first = self.reason == "FailedMount" or any(words in self.message for words in SLOW_TO_CLEAR)
         return self.is_timeout or is_normal_at_first
 
@@ -82,7 +82,7 @@ class Stuck:
 
     @property
     def is_node_fault(self) -> bool:
-        """Whether the lab's node is the cause and not the pod: it lacks a sysctl or an image, or its runtime failed."""
+        """Whether the node is at fault, not the pod: the node lacks a sysctl or an image, or its runtime failed."""
         if self.cause is StuckCause.MISSING_SYSCTL or self.reason in IMAGE_FAULTS:
             return True
         return self.cause is not StuckCause.PROBE and any(words in self.message for words in RUNTIME_FAULTS)
@@ -102,7 +102,10 @@ class StartWatch:
         self._read_at = read_connected_s()
 
     def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, Stuck]:
-        """Return why pods are stuck, by name, for those that have been so for long enough. Call this in every poll."""
+        """Return the reason for each stuck pod, by pod name. Call this method in every poll.
+
+        A pod is included once it has been stuck for 3 seconds, or for 40 seconds if the obstacle is often temporary.
+        """
         now = read_connected_s()
         if now - self._read_at >= 1:
             self._events = self._read_events("type%3DWarning")
@@ -128,12 +131,18 @@ class StartWatch:
         return [read_event(item) for item in parse_object(response)["items"]]
 
     def find_hook(self, pod: JSON) -> str:
-        """Return the container that was in its postStart hook at the last :meth:`find_stuck`, if any."""
+        """Return the name of the pod's container that is still in its postStart hook, or an empty string.
+
+        The answer is based on the events that :meth:`find_stuck` last read.
+        """
         return find_running_hook(pod, self._events)
 
 
 def find_running_hook(pod: JSON, events: Sequence[ApiEvent]) -> str:
-    """Return a container that is in its postStart hook. Its status is not updated until the hook returns."""
+    """Return the name of a container that is still in its postStart hook, or an empty string if the pod has none.
+
+    The events are needed because the kubelet does not update the container's status until the hook returns.
+    """
     pod_events = [event for event in events if event.uid == pod["metadata"]["uid"]]
     started = {event.container for event in pod_events if event.reason == "Started"}
     failed = {event.container for event in pod_events if event.failed_hook is Hook.POST_START}
@@ -159,7 +168,7 @@ def describe_hook(container: str) -> str:
 
 
 def explain_stuck(pod: JSON, events: Sequence[ApiEvent] = ()) -> Stuck | None:
-    """Return why the scheduler, kubelet or runtime does not run a pod; None if it runs or is starting."""
+    """Return why the scheduler, kubelet or runtime does not run a pod, or None if the pod is running or starting."""
     status = read_status(pod)
     if status.is_running:
         return None
@@ -198,7 +207,7 @@ def _explain_failure_event(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | Non
 
 
 def explain_unready(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | None:
-    """Return the newest failure of a startup or readiness probe of a container that is not ready."""
+    """Return the newest startup or readiness probe failure among the pod's unready containers, or None."""
     containers = read_status(pod).containers
     events = attribute_failures(events, {pod["metadata"]["uid"]: pod.get("spec", {})})
     for failure in reversed(list_probe_failures(events)):

@@ -1,1 +1,1 @@
-"""Measure how much CPU other programs on this machine use, and wait until that is low enough for a stage."""
+"""Measure the CPU usage of other programs on the lab's machine, and wait until it is low enough to run a stage."""

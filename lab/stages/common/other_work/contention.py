@@ -1,4 +1,4 @@
-"""The conditions of a measurement next to a busy neighbour: the order of the pods, and the load of this machine."""
+"""Vary the order of the pods and check the load on the lab's machine, so that CPU measurements are fair."""
 
 from __future__ import annotations
 
@@ -11,22 +11,26 @@ from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.values.tables import format_range
 
 MAX_OTHER_WORK = 0.1
-"""The CPU cores that programs other than the node and its control plane may use while durations are measured."""
+"""How many CPU cores all programs except the node and its control plane may use during a timing measurement."""
 FREE_CORE_SHARE = 0.5
-"""The fraction of the cores that the node does not need which other programs may use, on top of their limit."""
+"""How many more cores unrelated programs may use for each core that the node does not need."""
 MAX_VCPU_WAIT = 0.1
 """The largest fraction of a measurement for which a vCPU may wait for a host core. Only old results record that."""
 NEIGHBOURS = 2
-"""The fewest busy processes that the cpu stage gives to the pod that competes for CPU. It runs one per CPU."""
+"""The minimum number of busy processes in the neighbour, the pod that competes with the measured pod for CPU.
+
+On a node with more CPUs than this, the neighbour by default runs one process per CPU.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineLoad:
     """The CPU usage on the machine that runs the lab during one period of measurement, in cores.
 
-    ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
-    steal time. In ``control_plane_cores``, a process that exited meanwhile has None. ``free_cores`` are those that the
-    node does not need, or 0 if the result does not record them.
+    ``control_plane_cores`` has the usage by process, with None for a process that exited during the period.
+    ``other_cores`` is the usage of everything but the node and its control plane, and is None for a remote node.
+    ``stolen_cores`` is CPU steal time. ``free_cores`` is the number of cores that the node does not need, or 0 if that
+    number was not stored.
     """
 
     seconds: float
@@ -38,9 +42,10 @@ class MachineLoad:
 
 
 def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: float) -> MachineLoad | None:
-    """Return the CPU usage on this machine from ``start`` to ``end``, which are Unix times.
+    """Return the CPU usage on the lab's machine from ``start`` to ``end``, which are Unix times.
 
-    It is computed from the closest snapshots of the CPU counters around that period, and is None without them.
+    ``snapshots`` are readings of the CPU counters. The usage is computed from the last reading before the period and
+    the first reading after it. Return None if either reading is missing.
     """
     before = [entry for entry in snapshots if entry["wall"] <= start]
     after = [entry for entry in snapshots if entry["wall"] >= end]
@@ -103,7 +108,10 @@ def _compute_vcpu_wait(first: Mapping[str, Any], last: Mapping[str, Any], second
 
 
 def compute_allowance(max_other_cores: float, free_cores: int) -> float:
-    """Return how many cores other programs may use: ``max_other_cores`` plus half of those the node does not need."""
+    """Return how many cores other programs may use: ``max_other_cores`` plus half of ``free_cores``.
+
+    ``free_cores`` is the number of cores that the node does not need.
+    """
     return max_other_cores + FREE_CORE_SHARE * free_cores
 
 
@@ -130,7 +138,7 @@ def find_load_problems(load: MachineLoad | None, max_other_cores: float = MAX_OT
 def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
     """Return table rows on the host's CPU usage, such as ``{"host: other processes (cores)": "0.02-0.10"}``.
 
-    The result is empty unless each of the ``loads`` has the usage of other programs, which a remote node lacks.
+    Return no rows if any of the ``loads`` lacks ``other_cores``, as is the case for a remote node.
     """
     others = [max(0.0, load.other_cores) for load in loads if load.other_cores is not None]
     if not others or len(others) < len(loads):

@@ -16,15 +16,15 @@ from lab.nodes.local import load
 from lab.observe.starvation import Starvation, Waits
 
 RECENT_S = 60.0
-"""How many seconds before a timeout are searched for a lack of CPU time on the node that could explain it."""
+"""After a timeout, the lab looks back this many seconds to see whether the node was short of CPU time."""
 Listener = Callable[[Sequence[JSON]], None]
 
 
 class LoadLog:
-    """The samples of CPU load that are taken on this machine and on the node while a stage runs.
+    """The samples of CPU load that are taken on the lab's machine and on the node while a stage runs.
 
-    ``snapshots`` are the CPU counters of this machine. ``read_node_lines`` returns new output of
-    node-scripts/cpu_waits.py. If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones.
+    ``snapshots`` are readings of the machine's CPU counters. ``read_node_lines`` returns new output of
+    node-scripts/cpu_waits.py. If the nodes of a run are pinned to CPUs, ``spare_cpus`` are the CPUs that no node has.
     ``get_own_core`` returns the CPU to which the node is pinned at the moment, if any.
     """
 
@@ -50,11 +50,11 @@ class LoadLog:
         self._lock = threading.RLock()
 
     def expect_samples(self) -> None:
-        """Record that the node should send samples, so that their absence later counts as missing evidence."""
+        """Record that the node should send CPU samples, so that their absence later counts as missing evidence."""
         self._records[0]["expects_samples"] = True
 
     def sample(self) -> None:
-        """Take a snapshot of this machine, and add the node's new samples. Any thread may call this."""
+        """Read the CPU counters of the lab's machine, and add the node's new CPU samples. Any thread may call this."""
         with self._lock:
             snapshot = self._take_snapshot()
             elapsed_s = snapshot["wall"] - self.snapshots[-1]["wall"] if self.snapshots else 0.0
@@ -73,9 +73,10 @@ class LoadLog:
 
     @contextmanager
     def record(self, listener: Listener = lambda snapshots: None) -> Iterator[list[JSON]]:
-        """Yield a list that collects the snapshots of this machine's CPU counters from before until after the block.
+        """Yield a list that collects the readings of this machine's CPU counters while the ``with`` block runs.
 
-        ``listener`` is called with the list whenever it grows, and must not block.
+        The first reading is taken just before the block, and the last just after it. During the block, ``listener`` is
+        called with the list after each reading. ``listener`` must not block.
         """
         taken: list[JSON] = []
 

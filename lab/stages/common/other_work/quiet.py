@@ -1,4 +1,4 @@
-"""Tell whether other programs use too much CPU for a measurement, and limit how long a run waits for them."""
+"""Tell whether other programs use too much CPU for a measurement, and limit a run's wait for a quiet machine."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.other_work.contention import compute_allowance, compute_load
 
 BUDGET_S = 600.0
-"""The seconds that a run may lose to other programs on this machine, by waiting and by repeating measurements."""
+"""How many seconds a run may spend on waiting and on measuring again because other programs keep the machine busy."""
 QUIET_S = 5.0
 """The seconds over which the CPU usage of other programs is averaged to decide whether a measurement can start."""
 POLL_S = 1.0
 
 
 class WaitBudget:
-    """The time that a run may still lose because other programs keep this machine busy.
+    """The time that a run may still spend on waiting and on measuring again because other programs use too much CPU.
 
-    With ``is_shared``, forked processes use one budget, and a period in which several of them wait counts once.
+    With ``is_shared``, forked processes use one budget. If several processes wait at once, that time counts only once.
     """
 
     def __init__(self, seconds: float = BUDGET_S, *, is_shared: bool = False) -> None:
@@ -31,20 +31,21 @@ class WaitBudget:
 
     @property
     def remaining_s(self) -> float:
-        """The seconds that are left."""
+        """The seconds that are left of the time that the run may wait for a quiet machine."""
         return max(0.0, float(self._state[0]))
 
     def charge(self, since_s: float) -> None:
-        """Deduct the time from ``since_s``, a value of ``time.monotonic()``, until now from the budget."""
+        """Deduct the time since ``since_s`` from the budget. ``since_s`` is a value of ``time.monotonic()``."""
         now_s = time.monotonic()
         self._state[0] -= max(0.0, now_s - max(since_s, self._state[1]))
         self._state[1] = now_s
 
 
 def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | None:
-    """Return the cores that other programs used in about the last 5 seconds, or None if that is within the limit.
+    """Return how many cores other programs used in about the last 5 seconds, if that exceeds their limit.
 
-    The lab's own commands do not count. The result is also None if the snapshots do not tell, as for a remote node.
+    The lab's own commands do not count. Return None if the usage is within the limit, or if ``snapshots`` (readings of
+    the CPU counters) do not show the usage, as for a remote node.
     """
     if not snapshots or "lab_s" not in snapshots[-1]:
         return None

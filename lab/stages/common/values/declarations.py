@@ -46,9 +46,10 @@ from lab.observe.raw_lines import RawLine
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
 Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
-"""The structure of a stage's values, against which `lab plan` checks the names in a claim before measuring.
+"""The structure of a stage's values. `lab plan` uses it to check the names in CLAIM.md before anything is measured.
 
-A mapping lists the valid attribute names. None stands for a value whose content is not checked.
+A mapping lists the valid attribute names, as in ``{"peak_mib": None}``. None means that a value's content is not
+checked.
 """
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
@@ -58,10 +59,10 @@ NONE = "none"
 
 @dataclass(frozen=True, slots=True)
 class Each:
-    """Describes a collection that claims can read, such as ``pods``, whose members all have the structure ``item``.
+    """Describes a collection that a claim in CLAIM.md can read, such as ``pods`` in ``pods['web']``.
 
-    ``kind`` is what its keys name, such as ``pod``; if that is empty, the collection is a list. ``names`` are the valid
-    keys, or None if any key is valid.
+    ``item`` is the structure of each member. ``kind`` says what the keys name, such as ``pod``; it is empty if the
+    collection is a list. ``names`` are the valid keys, or None if any key is valid.
     """
 
     item: Shape
@@ -71,7 +72,10 @@ class Each:
 
 @dataclass(frozen=True, slots=True)
 class Choices:
-    """Describes a measured list whose items come from a fixed set of ``names``. A claim may use no other text."""
+    """Describes a value that is a list of words from the fixed set ``names``, such as the kinds of a pod's events.
+
+    A claim in CLAIM.md may not look for any other word in the list.
+    """
 
     kind: str
     names: Sequence[str]
@@ -79,20 +83,21 @@ class Choices:
 
 @dataclass(frozen=True, slots=True)
 class PodNames:
-    """Describes a measured list of pod names, so that a claim which compares it with any other text is refused.
+    """Describes a value that is a list of pod names, such as ``evicted``, so that misspelt names in CLAIM.md are found.
 
     ``depth`` is 1 for a list of names, and 2 for a list of such lists.
     """
 
     depth: int = 1
     has_containers: bool = False
-    """Whether the items also name a container, as in ``web/proxy``. Claims may compare those with any text."""
+    """Whether the items also name a container, as in ``web/proxy``. CLAIM.md may compare such items with any text."""
 
 
 class RecordShape(dict[str, "Shape"]):
-    """The names that claims can read from one kind of object, such as a pod, each with its own structure.
+    """The attributes that a claim in CLAIM.md can read from one kind of object, such as a pod, with their structures.
 
-    Those in ``extras`` can be read by name, but are left out when a claim compares or iterates over the whole object.
+    A claim can read the attributes in ``extras`` by name, but does not get them when it compares or iterates over the
+    whole object.
     """
 
     def __init__(self) -> None:
@@ -102,12 +107,13 @@ class RecordShape(dict[str, "Shape"]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """How `lab diff` compares a value between two results.
+    """How `lab diff` compares a value between two results. Each flag states a property of the value.
 
     ``is_sampled``: the value varies between runs, and a difference up to ``noise`` is never a change.
-    ``is_cumulative``: it is a counter that grows with time, so only whether it is zero counts. ``is_setting``: it is
-    computed from the pod's spec, like ``cpu.weight``, and does not depend on the order of events. ``is_response``: it
-    says whether the API server accepted a request. ``is_aggregate``: it is computed from all repetitions together.
+    ``is_cumulative``: the value is a counter that grows with time, so `lab diff` compares only whether it is zero.
+    ``is_setting``: the value follows from the pod's spec, like ``cpu.weight``, and not from the order of events.
+    ``is_response``: the value says whether the API server accepted a request.
+    ``is_aggregate``: the value is computed from all repetitions together.
     """
 
     is_compared: bool = True
@@ -120,13 +126,16 @@ class Rule:
 
 
 SECONDS = "_s"
-"""The suffix that marks the name of a value as a time in seconds. Values from a container's log have no other unit."""
+"""The suffix that marks a value as a time in seconds, as in ``startup_s``.
+
+A value that is read from a container's log has no declared unit, so only its name can show that it is a time.
+"""
 EXACT = Rule()
 SETTING = Rule(is_setting=True)
 RESPONSE = Rule(is_setting=True, is_response=True)
 SAMPLED = Rule(is_sampled=True)
 NOT_COMPARED = Rule(is_compared=False)
-"""Makes `lab diff` skip a value: one that always differs, is not measured, or only summarises other values."""
+"""Makes `lab diff` skip a value, for example because it always differs, is not measured, or summarises other values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,8 +182,8 @@ class Value:
 class Place:
     """The pod, repetition and step to which a group of measured values belongs.
 
-    The names of the values in reports start with ``step`` and ``title``, as in ``start: container app``. ``kind`` is
-    what the innermost :class:`Collection` holds, such as ``container``.
+    In reports, the name of each value starts with ``step`` and ``title``, as in ``start: container app cpu.weight``.
+    ``kind`` is what the innermost :class:`Collection` holds, such as ``container``.
     """
 
     pod: str = ""
@@ -192,9 +201,9 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of ``item`` to the dictionaries that claims read, under their names.
+        """Add the measured values of ``item``, by name, to ``listed`` or ``extras``, for the claims in CLAIM.md.
 
-        Those in ``extras`` can be read by name, but are left out when a claim compares or iterates over the object.
+        A claim can read both dictionaries by name. It gets only ``listed`` when it compares or iterates over ``item``.
         """
 
     @abstractmethod
@@ -203,7 +212,11 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may read, each with the structure of its value."""
+        """Return the attribute names that this entry offers to claims in CLAIM.md, each with its value's structure.
+
+        For example, a plain number gives ``{"peak_mib": None}``. ``keys`` has the names that exist in the experiment,
+        such as ``{"pod": ["web", "db"]}``.
+        """
 
 
 # Compared by identity, so that a stage is hashable.
@@ -211,9 +224,11 @@ class Declaration(ABC, Generic[T]):
 class Record(Generic[T]):
     """Declares the measured values of one kind of object, such as a pod or a container.
 
-    Claims can read all of them by name, but get only the ``listed`` ones when they count, compare or iterate over the
-    object. So add new values to ``extras``, which changes no existing claim. ``locate`` returns the pod, step or title
-    for the object's rows; it gets those of the parent, the object's key and the object.
+    A claim in CLAIM.md can read every value by name. When it counts, compares or iterates over the whole object, it
+    gets only the values in ``listed``. So add new values to ``extras``, which changes no existing claim.
+
+    ``locate(parent_place, key, item)`` returns the :class:`Place` (pod, step and title) of the object's rows in
+    reports. For example, ``locate_pod`` uses the key as the pod's name.
     """
 
     listed: Sequence[Declaration[T]]
@@ -221,14 +236,17 @@ class Record(Generic[T]):
     locate: Callable[[Place, Any, T], Place] = lambda place, key, item: place
 
     def build_view(self, item: T) -> dict[str, Any]:
-        """Return the values of ``item`` under the names by which claims read them, such as ``{"peak_mib": 180}``."""
+        """Return the values of ``item`` as a claim in CLAIM.md reads them, such as ``{"peak_mib": 180}``."""
         listed: dict[str, Any] = {}
         extras: dict[str, Any] = {}
         self.add_to_view(item, listed, extras)
         return Extended(listed, extras) if extras else listed
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of ``item`` to the dictionaries that claims read, which may belong to an enclosing record."""
+        """Add the measured values of ``item``, by name, to ``listed`` and ``extras``, for the claims in CLAIM.md.
+
+        The two dictionaries may already hold the values of an enclosing object.
+        """
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
         for declaration in self.extras:
@@ -243,14 +261,14 @@ class Record(Generic[T]):
         return values
 
     def list_table_values(self, item: T) -> list[Value]:
-        """Return the values of ``item`` that a stage's table shows: those with a ``table_order``, sorted by it."""
+        """Return the values of ``item`` that have a ``table_order``, in that order, for the stage's table."""
         values = self.select(lambda field: bool(field.table_order)).list_values(item)
         return sorted(values, key=lambda value: value.table_order)
 
     def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
-        """Return a copy of the record with only the fields that ``is_wanted`` accepts, which is quicker to evaluate.
+        """Return a copy that declares only the fields that ``is_wanted`` accepts. The copy is quicker to evaluate.
 
-        ``with_keyed`` also keeps every :class:`FieldPerKey`, whose names depend on the experiment or the node.
+        ``with_keyed`` also keeps every :class:`FieldPerKey`, such as the entry for additional cgroup files.
         """
 
         def reduce(declaration: Any) -> Any:
@@ -270,7 +288,11 @@ class Record(Generic[T]):
         return Record(kept, locate=self.locate)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may read from such an object, each with the structure of its value."""
+        """Return the attribute names that a claim in CLAIM.md may read from this kind of object, with their structures.
+
+        For example, a pod with one plain number gives ``{"peak_mib": None}``. ``keys`` has the names that exist in the
+        experiment, such as ``{"pod": ["web", "db"]}``.
+        """
         shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
             part = declaration.describe(keys)
@@ -283,11 +305,13 @@ class Record(Generic[T]):
 
 @dataclass(frozen=True)
 class Field(Declaration[T]):
-    """Declares one measured value. Claims read it as ``name``; if that is empty, only reports and exports have it.
+    """Declares one measured value, such as a pod's ``peak_mib``.
 
-    ``read`` takes it from the parsed object, and returns None if it is missing. A list is exported as one text, and a
-    mapping as a row per key. ``source`` returns the ``file:line`` of the raw output, unless ``read`` returns
-    :class:`Sourced` values, which carry their own.
+    A claim in CLAIM.md reads the value as ``name``. If ``name`` is empty, only reports and exports have the value.
+
+    ``read`` takes the parsed object and returns the value, or None if the value is missing. A list is exported as one
+    text, and a mapping as a row per key. ``source`` returns the value's ``file:line`` in the raw output. ``source`` is
+    not used for :class:`Sourced` values, which carry their own file and line.
     """
 
     name: str
@@ -295,32 +319,36 @@ class Field(Declaration[T]):
     source: Callable[[T], RawLine] = lambda item: ""
     _: KW_ONLY
     quantity: str | Callable[[T], str] | None = None
-    """The name of the value in reports; by default ``name``.
+    """The name of the value in reports, such as ``cpu.weight``. The default is ``name``.
 
-    A string follows the title of the object, such as ``container app``. A function returns the whole name.
+    A string is appended to the object's title, as in ``container app cpu.weight``. A function returns the whole name.
     """
     unit: str = ""
     rule: Rule = EXACT
     convert: Callable[[Any], tuple[Scalar, str]] | None = None
-    """Returns the number and the unit for reports, if these differ from what claims read."""
+    """Converts the value for reports and exports, and returns ``(converted value, unit)``.
+
+    For example, a ``memory.max`` of ``"268435456"`` becomes ``(256.0, "MiB")``. A claim in CLAIM.md still reads the
+    unconverted value.
+    """
     applies: Callable[[T], bool] = lambda item: True
-    """Returns whether the object has such a value at all. If not, reports and exports have no row for it."""
+    """Returns whether this field applies to the given object. If not, reports and exports have no row for the field."""
     table_order: int = 0
     """The position of the value in the stage's table of pod values, lowest first. With 0, the table omits it."""
     shape: Callable[[Keys], Shape] = lambda keys: None
     view: Callable[[T], Any] | None = None
-    """Replaces ``read`` for claims, if they must treat a masked or truncated text differently than reports do."""
+    """Replaces ``read`` for the claims in CLAIM.md, for example to mark a text as masked or truncated."""
     why_unknown: Callable[[T], UnknownPart | None] = lambda item: None
     """Returns a reason to treat the value as missing, such as a node that was short of CPU time, or None."""
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value to ``listed``, the dictionary that claims read, unless the field has no name."""
+        """Set ``listed[name]`` to the field's value, for the claims in CLAIM.md. Do nothing if ``name`` is empty."""
         if self.name:
             read = self.view or self.read
             listed[self.name] = self.why_unknown(item) or _strip_sources(read(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the value as a row for reports and exports, or a row per key if it is a mapping."""
+        """Yield the field's value as one row for reports and exports. A mapping gives one row per key."""
         if not self.applies(item):
             return
         is_unknown = self.why_unknown(item) is not None
@@ -356,7 +384,10 @@ class Field(Declaration[T]):
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the name by which claims read the value, with its structure. Without a name, the result is empty."""
+        """Return ``{name: structure}``, such as ``{"peak_mib": None}``, or ``{}`` if the field has no name.
+
+        `lab plan` uses this mapping to check the names in CLAIM.md.
+        """
         return {self.name: self.shape(keys)} if self.name else {}
 
     def _convert_for_reports(self, value: Any) -> tuple[Scalar, str]:
@@ -365,7 +396,7 @@ class Field(Declaration[T]):
         return _to_scalar(value), self.unit
 
     def _name_quantity(self, item: T, place: Place) -> tuple[str, str]:
-        """Return the two parts of the value's name in reports, such as ``("container app", "cpu.weight")``."""
+        """Return the value's name in reports as ``(owner, label)``, such as ``("container app", "cpu.weight")``."""
         if callable(self.quantity):
             return "", self.quantity(item)
         return place.title, self.name if self.quantity is None else self.quantity
@@ -375,8 +406,9 @@ class Field(Declaration[T]):
 class FieldPerKey(Declaration[T]):
     """Declares values whose names depend on the experiment or the node, such as additional cgroup files.
 
-    ``list_names`` returns the names that an object has, and ``declare`` the field for one of them. Claims may use the
-    names that the experiment has for ``kind``, such as ``file``.
+    ``list_names(item)`` returns the names of an object's values, and ``declare(name)`` returns the field for one name.
+    ``kind`` says what the names stand for, such as ``file``. A claim in CLAIM.md may use the experiment's names of that
+    kind.
     """
 
     kind: str
@@ -384,32 +416,39 @@ class FieldPerKey(Declaration[T]):
     declare: Callable[[str], Field[T]]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add a value for each name that ``item`` has to the dictionary that claims read."""
+        """Add a value to ``listed`` for each name in ``list_names(item)``, for the claims in CLAIM.md."""
         for name in self.list_names(item):
             self.declare(name).add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows for reports and exports, for each name that ``item`` has."""
+        """Yield the rows for reports and exports for each name in ``list_names(item)``."""
         for name in self.list_names(item):
             yield from self.declare(name).iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may read: those that ``keys`` lists for this ``kind``."""
+        """Return the names that a claim in CLAIM.md may read, such as those of the cgroup files in ``keys["file"]``."""
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
 @dataclass(frozen=True)
 class Include(Declaration[T]):
-    """Declares the values of another record as part of this one, without a name in between.
+    """Declares the values of a part of an object as if they were the object's own values.
 
-    ``select`` returns the object to read them from. If it returns None, they are all missing.
+    For example, a container includes the files of its cgroup. A claim in CLAIM.md therefore reads
+    ``containers['app'].cpu_weight``, not ``containers['app'].cgroup.cpu_weight``.
+
+    ``select(item)`` returns the part, and ``record`` declares the part's values. If ``select`` returns None, all these
+    values are missing.
     """
 
     record: Record[Any]
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of the included record to the dictionaries that claims read, as None if they are missing."""
+        """Add the values of ``select(item)``, such as a container's cgroup, to ``listed`` and ``extras``.
+
+        If ``select`` returns None, each value is added as None.
+        """
         part = self.select(item)
         if part is not None:
             self.record.add_to_view(part, listed, extras)
@@ -418,34 +457,38 @@ class Include(Declaration[T]):
         extras |= dict.fromkeys(_list_names(self.record.extras))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of the included record as rows for reports and exports."""
+        """Yield the values of ``select(item)``, such as a container's cgroup, as rows for reports and exports."""
         part = self.select(item)
         if part is not None:
             yield from self.record.list_values(part, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that claims may read from the included record."""
+        """Return the names by which a claim in CLAIM.md reads the values of ``record``, such as ``cpu_weight``."""
         return self.record.describe(keys)
 
 
 @dataclass(frozen=True)
 class Nested(Declaration[T]):
-    """Declares the values of another record under a name, such as ``pod`` in ``pods['web'].pod.cpu_weight``."""
+    """Declares the values of a part of an object under the attribute ``name``.
+
+    For example, a pod's own cgroup has the name ``pod``, so a claim in CLAIM.md reads ``pods['web'].pod.cpu_weight``.
+    ``select(item)`` returns the part, and ``record`` declares the part's values.
+    """
 
     name: str
     record: Record[Any]
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of the nested record, under ``name``, to the dictionary that claims read."""
+        """Set ``listed[name]`` to the values of ``select(item)``, such as a pod's cgroup, for claims in CLAIM.md."""
         listed[self.name] = self.record.build_view(self.select(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of the nested record as rows for reports and exports."""
+        """Yield the values of ``select(item)``, such as a pod's cgroup, as rows for reports and exports."""
         yield from self.record.list_values(self.select(item), place, self.name)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return ``name``, mapped to the names that claims may read from the nested record."""
+        """Return the attributes that CLAIM.md may read below ``name``, as in ``{"pod": {"cpu_weight": None}}``."""
         return {self.name: self.record.describe(keys)}
 
 
@@ -453,9 +496,11 @@ class Nested(Declaration[T]):
 class Collection(Declaration[T]):
     """Declares the same values for each of several objects, such as all pods by name.
 
-    ``select`` returns the objects by key. ``kind`` is what the keys name, such as ``pod``; if it is empty, claims get a
-    list. Without a ``name``, claims cannot read the collection. ``unlisted`` has further members that claims can read
-    by key, but do not get when they iterate.
+    ``select`` returns the objects by key, and ``kind`` says what the keys name, such as ``pod``. A claim in CLAIM.md
+    reads the collection as ``name``, as in ``pods['web']``. If ``kind`` is empty, the claim gets a list. If ``name`` is
+    empty, only reports and exports have the values.
+
+    ``unlisted`` has further members. A claim can read such a member by key, but does not get it when iterating.
     """
 
     name: str
@@ -465,7 +510,7 @@ class Collection(Declaration[T]):
     unlisted: Collection[T] | None = None
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of all members, under ``name``, to the dictionary that claims read."""
+        """Set ``listed[name]`` to the values of every member, such as every pod, for the claims in CLAIM.md."""
         if not self.name:
             return
         members = self._build_views(item)
@@ -474,7 +519,7 @@ class Collection(Declaration[T]):
         listed[self.name] = members if self.kind else list(members.values())
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of all members as rows for reports and exports."""
+        """Yield the values of every member of the collection, such as every pod, as rows for reports and exports."""
         place = replace(place, kind=self.kind or place.kind)
         for key, member in self.select(item).items():
             yield from self.record.list_values(member, place, key)
@@ -482,7 +527,10 @@ class Collection(Declaration[T]):
             yield from self.unlisted.iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return ``name``, mapped to the valid keys and the structure of a member. Without a name, return nothing."""
+        """Return the keys and attributes that a claim in CLAIM.md may use, as in ``{"pods": Each(...)}``.
+
+        Return ``{}`` if the collection has no name.
+        """
         if not self.name:
             return {}
         member = self.record.describe(keys)
@@ -495,12 +543,15 @@ class Collection(Declaration[T]):
 
 @dataclass(frozen=True)
 class Alias(Declaration[T]):
-    """Declares a value that only claims read. Reports and exports omit it, as they have it in another form."""
+    """Declares a value only for the claims in CLAIM.md, such as ``class`` as a second name for ``status_class``.
+
+    Reports and exports omit the alias, because they already have the value in another form.
+    """
 
     declaration: Field[T] | Nested[T]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value to the dictionary that claims read."""
+        """Add the value to ``listed`` under the name of the alias, for the claims in CLAIM.md."""
         self.declaration.add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
@@ -508,7 +559,7 @@ class Alias(Declaration[T]):
         yield from ()
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the name by which claims read the alias, with the structure of its value."""
+        """Return the name of the alias in CLAIM.md with its value's structure, such as ``{"class": None}``."""
         return self.declaration.describe(keys)
 
 

@@ -1,4 +1,4 @@
-"""The values of pods, containers and cgroups, which the class, kernel and steps stages share."""
+"""Declare the measured values of pods, containers and cgroups for the stages ``class``, ``kernel`` and ``steps``."""
 
 from __future__ import annotations
 
@@ -29,12 +29,15 @@ from lab.stages.common.values.declarations import (
 
 MEMORY_USAGE = Rule(is_sampled=True, noise=8 * MIB)
 OOM_SCORE = Rule(is_sampled=True, noise=10, is_setting=True)
-"""How `lab diff` compares ``oom_score``: it follows ``oom_score_adj``, plus a few points for the memory in use."""
+"""How `lab diff` compares ``oom_score``. It ignores up to 10 points, because the score varies with memory usage."""
 COUNTER = Rule(is_sampled=True, is_cumulative=True)
 
 
 def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
-    """Return the content of a cgroup file, in CPUs or MiB where that applies, and its unit."""
+    """Return the content of a cgroup file as ``(value, unit)``, with bytes converted to MiB and a CPU quota to CPUs.
+
+    For example, a ``cpu.max`` of ``50000 100000`` gives ``(0.5, "CPUs")``. The unit is empty for unconverted values.
+    """
     if content is None or isinstance(content, int):
         return content, ""
     if UNITS[file] is Unit.QUOTA:
@@ -50,7 +53,7 @@ def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
 
 
 def name_file(file: str) -> str:
-    """Return the name by which claims read a cgroup file, such as ``cpu_weight`` for ``cpu.weight``."""
+    """Return the name by which a claim in CLAIM.md reads a cgroup file, such as ``cpu_weight`` for ``cpu.weight``."""
     return file.replace(".", "_")
 
 
@@ -111,7 +114,10 @@ def _select_containers(pod: ObservedPod) -> dict[str, ObservedContainer]:
 
 
 def _name_process_value(container: ObservedContainer, name: str) -> str:
-    """Return the name in reports of a value such as ``oom_score``. It names the container only if there are several."""
+    """Return the name that reports give to a container's value, such as ``container app oom_score``.
+
+    If the pod has only one container, the name is just ``oom_score``.
+    """
     return name if container.is_alone else f"{container.title} {name}"
 
 
@@ -218,7 +224,7 @@ POD_ITSELF = Record[ObservedPod](
         Field("expected", _read_expected, rule=NOT_COMPARED),
     ],
 )
-"""The values of a pod without its containers and volumes."""
+"""The measured values of a pod itself, such as its QoS class and cgroup, without its ``containers`` and ``volumes``."""
 
 POD = Record[ObservedPod](
     [

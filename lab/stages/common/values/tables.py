@@ -8,29 +8,35 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 Labels = Mapping[str, str]
-"""Display labels by pod name, in display order."""
+"""The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
 Columns = Sequence[tuple[str, Any]]
-"""The data of a chart: a label and the parsed results for each Kubernetes version or feature gate setting."""
+"""The data of a chart: a pair ``(label, parsed results)`` for each Kubernetes version or feature gate setting."""
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
-``bad-if-changed`` is shown as bad only if another Kubernetes version has a different value without this mark.
+A ``bad-if-changed`` value is shown as bad only if it differs from the value of another Kubernetes version, and that
+other value has no highlight.
 """
 Section = Literal["main", "explanation", "details", "diagnostics"]
 """The part of a report in which a table appears.
 
-``details`` support the result, and ``diagnostics`` describe the conditions of the measurement. An ``explanation``
-follows the ``main`` tables in the summary and on the HTML page; the terminal and the plots leave it out.
+``main`` tables show the result, and ``details`` tables support it. ``diagnostics`` tables describe the conditions of
+the measurement. ``explanation`` tables follow the ``main`` tables in the summary and on the HTML page, and are left out
+of the terminal output and the plots.
 """
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
-"""Matches the unit at the end of a table entry. It is removed for comparison with the article's bare numbers."""
+"""Matches the unit in a table entry such as ``0.5 CPU``. The article's figures have no unit, so comparisons drop it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measurement:
-    """A number that varies between runs. Versions within ``tolerance`` of each other are shown as one range."""
+    """A measured number that varies between runs, such as the CPU that a pod receives.
+
+    If the numbers of several Kubernetes versions are within ``tolerance`` of each other, a table shows them as one
+    range.
+    """
 
     value: float
     tolerance: float
@@ -45,10 +51,10 @@ class Measurement:
 
 @dataclass(frozen=True, slots=True)
 class TableSubject:
-    """Identifies the measured value that a table entry shows, so that a report can add the article's figure for it.
+    """Identifies the value in a table entry, so that a report can add the figure from the article about the bug.
 
-    ``quantity`` is its name, such as ``CPU received``. ``pod`` is empty for a value of the node. ``template`` is the
-    format string for its numbers.
+    ``quantity`` is the value's name, such as ``CPU received``. ``pod`` is empty for a value of the node. ``template``
+    is the format string for the article's numbers.
     """
 
     pod: str
@@ -60,9 +66,9 @@ class TableSubject:
 class Entry:
     """One formatted value of a table. ``column`` is empty if the table has a single value per row and version.
 
-    Reports omit a row or column in which every entry has ``is_default`` set, such as a ``memory.min`` of 0. The stage
-    sets ``subject`` to identify the value. A report then fills ``published`` with the figures that the article about
-    the bug gives for it.
+    ``is_default`` marks an uninteresting value, such as a ``memory.min`` of 0. Reports omit a row or column that has
+    only such values. If the stage sets ``subject``, a report looks up the value in the article about the bug, and puts
+    the article's figures into ``published``.
     """
 
     row: tuple[str, ...]
@@ -96,7 +102,10 @@ class Entry:
         return self.text != UNKNOWN
 
     def format_published(self) -> str:
-        """Return the article's figures for this value as text, with numbers as a range, or an empty string."""
+        """Return what the article about the bug gives for this value, such as ``10.6 to 14.3``.
+
+        Return an empty string if the article has no figure for the value.
+        """
         texts = [point for point in self.published if isinstance(point, str)]
         numbers = [point for point in self.published if not isinstance(point, str)]
         if numbers and self.subject:
@@ -104,13 +113,13 @@ class Entry:
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
-        """Return the article's figures for this value as text, or an empty string if they equal the measured one."""
+        """Return what the article about the bug gives for this value, or an empty string if the lab agrees."""
         published = self.format_published()
         value = _UNIT.sub("", self.text)
         return "" if published == value else published
 
     def agrees_with(self, other: Entry) -> bool:
-        """Return whether two versions have the same value, or measurements that differ only by noise."""
+        """Return whether this entry and another Kubernetes version's entry are equal, or differ only by noise."""
         if self.measurement is None or other.measurement is None:
             return self.text == other.text
         distance = abs(self.measurement.value - other.measurement.value)
@@ -120,10 +129,11 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """The entries that one Kubernetes version contributes to a table. Reports merge those of all versions.
+    """The entries that one Kubernetes version contributes to a table. Reports merge the entries of all versions.
 
-    ``index`` has the headers of the leading columns, which each entry's ``row`` fills, such as ``("Pod",)``. Versions
-    that differ get a column each, or a row each with ``has_versions_in_rows``.
+    ``index`` has the headers of the leading columns, such as ``("Pod",)``. Each entry's ``row`` has the texts for these
+    columns, such as ``("web",)``. Versions with different values get a column each, or a row each if
+    ``has_versions_in_rows`` is set.
     """
 
     index: tuple[str, ...]
@@ -145,7 +155,10 @@ class Table:
 
 
 def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]:
-    """Return the name and label of every pod in the experiment's order, with unknown pods last."""
+    """Return ``(name, label)`` for each of ``pods``, in the order of ``labels``.
+
+    A pod that is not in ``labels`` comes last, and its name serves as its label.
+    """
     known = [(name, label) for name, label in labels.items() if name in pods]
     unknown = [(name, name) for name in pods if name not in labels]
     return known + unknown
