@@ -52,11 +52,11 @@ class CellRun:
 
     @property
     def has_timer_slack(self) -> bool:
-        """Whether Linux may delay the timers of containerd and the kubelet by 10 ms, so that both wake up less often.
+        """Whether containerd and the kubelet get timer slack: Linux may delay their timers by 10 ms, to save wake-ups.
 
-        Containers inherit this timer slack. It is therefore set only on a User-Mode Linux node that runs none of the
-        user's images, is deleted after the run, and needs only one core in every stage. See
-        :mod:`lab.runner.confinement`.
+        Containers inherit the slack, which could affect the user's programs. Only a User-Mode Linux node gets the
+        slack, and only without ``--real-images``, with ``--keep never``, and if one core is enough for every stage.
+        See :mod:`lab.runner.confinement`.
         """
         experiment = self.lab.experiment
         if not self.confinement.is_suitable or experiment.node.real_images or self.plan.keep != "never":

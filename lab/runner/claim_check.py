@@ -66,10 +66,11 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
-    """Return the parsed CLAIM.md without the claims that seem to be leftovers, adding a warning for each dropped claim.
+    """Return the parsed CLAIM.md without its retired claims, and with a warning for each of them.
 
-    Only a claim outside a top-level ``yaml`` code block can be a leftover. Such a claim is dropped if it names
-    something that the experiment does not measure, or if its stage has no pods.
+    An author may keep a former claim in the file as a note, for example in an indented code block. Such a claim must
+    not stop the run. A claim counts as retired if it is outside the top-level ``yaml`` code blocks and cannot be
+    measured, for example because it names a pod that the experiment no longer has.
     """
     retired = set()
     warnings = list(file.warnings)

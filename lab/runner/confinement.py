@@ -88,7 +88,7 @@ class Confinement:
                 return
 
     def confine(self, machine_pid: int | None) -> None:
-        """Move the process group of a virtual machine to the reserved core, if this machine permits that."""
+        """Pin the processes of a node's virtual machine to the reserved core, if the host permits that."""
         if not self.cpus or machine_pid is None:
             return
         try:
@@ -103,7 +103,7 @@ class Confinement:
         self.release()
 
     def release_if_short(self, log: LoadLog) -> None:
-        """Unpin the node if it loses too much time to other processes on its core, or needs more than one core."""
+        """Unpin the node if it is short of CPU time, because other processes use its core or one core is too few."""
         if not self.cpus:
             return
         lost_s = log.add_up_recent(OTHER_WORK_S).waited_s

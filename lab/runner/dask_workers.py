@@ -96,13 +96,13 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
 
 
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
-    """Run `lab run` with ``args`` on a Dask worker, for the experiment in the given tar.gz archive.
+    """Run `lab run` with ``args`` on a Dask worker. ``experiment`` is the experiment's folder as a tar.gz archive.
 
-    Return two items. The first is the results folder as a tar.gz archive. The second is normally an empty string; if
-    `lab run` could not delete its resources, such as the node, it is the end of that command's log.
+    Return a pair: the results folder as a tar.gz archive, and an error text. The text is empty unless `lab run` failed
+    to clean up, for example to delete its node. In that case, the text is the end of the command's log.
 
-    A lock allows one task per machine at a time. If the node image cannot be built, the later tasks of the same run
-    fail at once on this machine.
+    Each machine runs one task at a time. If a machine cannot build the node image, the run's later tasks on that
+    machine fail at once.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
     # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.

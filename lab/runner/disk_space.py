@@ -18,9 +18,10 @@ SPARE_MIB = 300
 
 
 def fit(plan: Plan, lab: Lab) -> Plan:
-    """Return the plan with ``parallel`` reduced to the number of local nodes that fit in the free disk space.
+    """Fit a plan to the free disk space: return it with fewer local nodes running at a time, if necessary.
 
-    Raise NodeError if not even one node fits. With ``keep="always"``, no node is deleted, so all nodes must fit.
+    Raise NodeError if there is no space for one node. With ``--keep always``, no node is deleted, so the error is
+    raised unless there is space for all nodes.
     """
     if not lab.provider.is_local:
         return plan

@@ -34,7 +34,7 @@ NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 
 
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
-    """Prepare a cluster for the user (``--keep``), and return a sentence such as "This cluster lacks DNS, ...".
+    """Prepare a cluster to be handed over to the user (``--keep``), and return a sentence on what the cluster lacks.
 
     ``is_for_work`` is false if the cluster is kept only to inspect a failure; the kubelet is then not restarted.
     ``missing_services`` says why kube-proxy and CoreDNS cannot run, and is empty if they can.
@@ -95,9 +95,9 @@ def check_reachable(cluster: Cluster) -> None:
 
 
 def describe_failed_hand_over(lab: Lab) -> str:
-    """Return a message which says that a cluster could not be prepared for the user's work (``--keep``).
+    """Return the message for a failed hand-over: the lab could not prepare a cluster for the user (``--keep``).
 
-    With ``--real-images``, the message adds that the cluster may not reject new pods that ask for access to the node.
+    With ``--real-images``, the message also warns that new pods might be able to get access to the node.
     """
     if lab.experiment.node.real_images:
         return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"

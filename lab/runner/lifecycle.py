@@ -282,9 +282,9 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise ``error``, which occurred while preparing a node for the user (``--keep``).
+    """Raise ``error``, or only print it if an earlier error has already ended the measurement.
 
-    If an earlier error has already ended the measurement, only print ``error``, so that the earlier one is not hidden.
+    ``error`` occurred while the lab prepared a node for the user (``--keep``). Raising it would hide any earlier error.
     """
     if not run.has_aborted:
         raise error

@@ -48,7 +48,7 @@ def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
 
 
 def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether one core is enough for the pods of a stage."""
+    """Return whether the node may be confined (pinned) to one core, because that is enough for the stage's pods."""
     return stage.fits_one_core and not asks_for_contention(stage, experiment)
 
 
@@ -76,8 +76,8 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
     """Call the checks periodically in a background thread during the ``with`` block.
 
-    If checks raise exceptions, the first exception is added to ``context.problems`` after the block. The thread keeps
-    running, because a gap between two calls would look as if the lab had been paused.
+    A check that raises an exception does not stop the thread, because the gap in the samples would look like a pause of
+    the lab. The first such exception is added to ``context.problems`` after the block.
     """
     ticks = itertools.count(1)
     errors: list[Exception] = []
@@ -110,8 +110,8 @@ def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context:
 def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
     """Yield a function that samples the CPU load, and save the samples as ``load.jsonl`` after the block.
 
-    On a node that is reached over SSH, a script takes samples too. The script is not started for a stage such as
-    ``cpu``, because it would disturb the measurement of the pods' CPU time.
+    If the node is reached over SSH, a script on the node takes samples too. A stage that needs an idle machine,
+    such as ``cpu``, runs without the script, which would disturb the measurement.
     """
     log = context.load
     with ExitStack() as stack:
@@ -152,10 +152,10 @@ def _record_pauses(stage: Stage, context: StageContext) -> Iterator[Check]:
 
 
 def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
-    """Return the node's function that detects a hung program, or None if no check is needed.
+    """Return a function that detects a hung program on the node, or None if no check is needed.
 
     On some User-Mode Linux kernels, a program can hang if it touches many memory pages out of order. The lab's own
-    workloads never do that, so only experiments with real images or ``exec`` steps are checked.
+    programs never do that, so only experiments with real images or ``exec`` steps are checked.
     """
     experiment = context.experiment
     runs_own_programs = experiment.node.real_images or any(step.exec for step in experiment.steps)

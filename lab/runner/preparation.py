@@ -57,7 +57,7 @@ class Preparation(Protocol):
         """
 
     def open_gate(self, stage: StagePods, experiment: Experiment, records: dict[str, str]) -> PodGate:
-        """Return the PodGate, the admission check that each pod of a stage passes before it is created.
+        """Return a PodGate, which checks that the API server admits each pod of a stage before the pod is created.
 
         ``records`` holds the admission results so far, and is shared by all stages that run on one node.
         """

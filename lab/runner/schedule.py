@@ -44,10 +44,10 @@ def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
 
 
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:
-    """Return the stored measurements that are up to date, so that a comparison of Kubernetes versions can reuse them.
+    """Return the stored measurements that are current (up to date), so that a command can reuse them.
 
-    The results that ship with the lab are included. A measurement is left out if this release of the lab would take it
-    differently, because a change in the lab would then look like a change in Kubernetes.
+    The results that ship with the lab are included. A measurement is not current if the lab's method has changed since
+    it was taken. In a comparison of versions, that change could be mistaken for a change in Kubernetes.
     """
     standings = assess_plan(plan, lab, with_reference=True)
     return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
@@ -69,10 +69,10 @@ def _drop_idle(plan: Plan) -> Plan:
 
 
 def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
-    """Return a copy of the plan that says how many nodes run at a time.
+    """Return the plan with ``parallel`` set to the number of nodes that run at a time.
 
-    The number is ``requested`` (``--parallel``) if given, or else as many as fit. A cloud account's limit can reduce
-    either. ``used_mib`` is the memory that one local node is expected to use; the default is the node's full size.
+    The number is ``requested`` (``--parallel``) if given, or else as many as fit. A cloud account's limit can
+    reduce it. ``used_mib`` is the memory that one local node is expected to use, by default all of its memory.
     """
     if not lab.provider.several:
         return plan

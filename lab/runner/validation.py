@@ -71,10 +71,9 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 
 
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
-    """Check that the needed Kubernetes releases can be downloaded, and return any errors by version.
+    """Check that the Kubernetes releases unknown to the lab can be downloaded, and return any errors by version.
 
-    The needed releases are the version of ``cell`` and every version to which the experiment upgrades the cluster.
-    Releases that the lab already knows are not checked.
+    The releases in question are the version of ``cell`` and any version to which the experiment upgrades the cluster.
     """
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):
@@ -230,9 +229,10 @@ def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
 
 
 def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if the neighbour in the ``cpu`` stage has fewer busy processes than the node has CPUs.
+    """Return a warning if the ``cpu`` stage would leave some of the node's CPUs idle.
 
-    The neighbour is the pod that competes with the measured pods for CPU time.
+    In that stage, a neighbour pod competes with the measured pods for CPU time. CPUs stay idle if the neighbour has
+    fewer busy processes than the node has CPUs.
     """
     if not any(stage.name == "cpu" for stage in plan.stages):
         return []
@@ -244,10 +244,10 @@ def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning if the stored results of other Kubernetes versions were measured with different inputs.
+    """Return a warning if this run's results would conflict with the stored results of other Kubernetes versions.
 
-    That happens if a manifest has been edited since, for example. `lab summary` would then refuse to show the old and
-    the new results in one table.
+    Results conflict if their inputs differ, for example because a manifest was edited between the two runs.
+    `lab summary` refuses to show such results in one table.
     """
     if not plan.cells or plan.options.quick:
         return []
@@ -283,9 +283,9 @@ def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt
 
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:
-    """Return an error message if CLAIM.md has changes that are not committed to Git.
+    """Return an error message if uncommitted changes to CLAIM.md forbid the run, and otherwise an empty string.
 
-    Return an empty string if the file is committed, or if the run uses ``--quick``.
+    Only a run with ``--quick`` may start while CLAIM.md has changes that are not committed to Git.
     """
     if plan.options.quick or lab.claims.state == "clean":
         return ""
