@@ -65,7 +65,7 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """Whether a claim in CLAIM.md gets only a warning, instead of UNKNOWN, if the disturbance could change its verdict.
+    """Whether each claim in CLAIM.md keeps its verdict, with a warning, where the disturbance would make it UNKNOWN.
 
     This is true for results that were measured before the lab accounted for disturbances.
     """
@@ -161,14 +161,17 @@ class Stage(StagePods, Generic[ObservationT]):
     measures_time: bool = True
     """Whether a pause of the run, for example on a suspended laptop, makes the stage's measurement invalid."""
     needs_connection: bool = False
-    """Whether the stage polls the node, so that an SSH outage invalidates the measurement just as a pause does."""
+    """Whether the stage needs an unbroken connection to the node. If so, an SSH outage invalidates the measurement."""
     checkpoint: str = ""
-    """The name of the raw output file that makes an unfinished measurement worth keeping.
+    """The name of a raw output file. Once the stage has saved this file, an interrupted measurement is worth keeping.
 
-    Once the stage has saved this file, Ctrl-C or a node fault does not discard the measurement: it is stored as failed.
+    Ctrl-C or a node fault normally discards the measurement. After the checkpoint, it is stored as failed instead.
     """
     is_final: Callable[[ObservationT], bool] = lambda observation: False
-    """Returns whether measuring again would leave the same values missing, as for a pod that has no node."""
+    """Returns whether an incomplete measurement is final, because measuring again would not fill its gaps.
+
+    For example, a pod that is never scheduled will never have cgroup values.
+    """
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the measured values as a claim in CLAIM.md reads them, such as ``{"pods": {"web": {...}}}``."""

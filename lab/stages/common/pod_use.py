@@ -28,7 +28,8 @@ class Addition:
     evictions: int = 0
     """The number of evictions that the lab causes on purpose by filling the node's memory, or 0 if it causes none.
 
-    A claim in CLAIM.md that lists at least this many pods tests only their eviction order, so it gets no warning.
+    A claim in CLAIM.md about evicted pods normally gets a warning that the lab caused the evictions. If the lab causes
+    two evictions and the claim lists two or more pods, the claim tests only their order and gets no warning.
     """
 
 
@@ -73,10 +74,10 @@ class PodUse:
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns the names by which CLAIM.md refers to the measured pods. The default is ``Stage.pods``."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns the correct spelling of a pod name that a claim in CLAIM.md looks for in a list such as ``ranked``.
+    """Returns how a claim in CLAIM.md must spell a pod name to find the pod in a list of measured values.
 
-    The arguments are the experiment, the pod name as written in the claim, and the name of the list. For example,
-    ``ranked`` comes from the kubelet's log, so the pod ``dns`` in kube-system must be written ``kube-system/dns``. If
+    For example, the eviction stage's list ``ranked`` comes from the kubelet's log, where the pod ``dns`` in kube-system
+    appears as ``kube-system/dns``. The arguments are the experiment, the pod name in the claim, and the list's name. If
     the function returns None, the pod name is checked against ``name_pods`` instead.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")

@@ -1,8 +1,9 @@
-"""Choose the namespaces in which a stage applies LimitRanges, quotas and the objects that pods refer to.
+"""Choose the namespaces in which a stage creates LimitRanges, quotas and what pods refer to, such as ConfigMaps.
 
-A stage runs all pods in one namespace, whichever namespaces their manifests name. Yet each pod should get only the
-policies of its original namespace. So a LimitRange from ``shop`` is applied if all the stage's pods come from ``shop``,
-and is left out if none does. A mixture is a usage error. The rules are in :mod:`lab.experiment.reach`.
+The user's manifests may name several namespaces, but a stage runs the pods together in one. Each pod should still get
+only the policies of its original namespace. So a LimitRange from ``shop`` is applied if all the stage's pods come from
+``shop``, and is left out if none does. If only some do, the lab reports a usage error. The rules are in
+:mod:`lab.experiment.reach`.
 """
 
 from __future__ import annotations
@@ -25,10 +26,10 @@ from lab.stages.common.pod_use import StagePods
 
 Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
-"""Maps an object, such as a LimitRange, to the namespaces in which a stage creates it, such as ``("lab-quota",)``.
+"""Maps a Kubernetes object, such as a LimitRange, to the namespaces in which a stage creates that object.
 
-An empty tuple means that the object is not created at all. An object that stays in the namespace of its rendered
-manifest has no entry.
+``("lab-quota",)`` moves the object, ``("kube-system", "lab")`` copies it, and ``()`` leaves it out. An object that
+needs none of these changes has no entry.
 """
 
 
@@ -118,10 +119,11 @@ def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Expe
 
 
 def format_moves(case: str, moves: Moves) -> str:
-    """Return a YAML comment, such as ``# LimitRange: lab``, with the target namespaces of a manifest's moved objects.
+    """Return a YAML comment that says to which namespaces a stage moves the Kubernetes objects of one manifest.
 
-    ``case`` is the manifest's name in the experiment. The comment is hashed together with the manifest. So reports do
-    not mix results that were measured with the objects in different namespaces.
+    For example, ``# LimitRange: lab`` means that the LimitRange moves to the namespace ``lab``. The comment is hashed
+    with the manifest, so that reports do not mix results from before and after a change of namespace. ``case`` is the
+    manifest's name in the experiment.
     """
     lines = []
     for obj, namespaces in moves.items():
@@ -131,10 +133,11 @@ def format_moves(case: str, moves: Moves) -> str:
 
 
 def apply_moves(case: str, manifest: str, moves: Moves) -> str:
-    """Return the manifest with a copy of each object in every namespace that ``moves`` lists for the object.
+    """Return the manifest with its Kubernetes objects moved to the namespaces that ``moves`` gives for them.
 
-    ``case`` is the manifest's name in the experiment. An object that maps to ``()`` is dropped, so the returned
-    manifest can be empty.
+    An object with one target namespace gets that ``metadata.namespace``. An object with two is written twice, once for
+    each namespace. An object with none is dropped, so the returned manifest can be empty. ``case`` is the manifest's
+    name in the experiment.
     """
     by_kind = {obj.kind: namespaces for obj, namespaces in moves.items() if obj.case == case}
     if not by_kind:
@@ -147,10 +150,10 @@ def apply_moves(case: str, manifest: str, moves: Moves) -> str:
 
 
 def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
-    """Return a warning for each object that misses pods because the object and the pods are in different namespaces.
+    """Return a warning for each Kubernetes object that has no effect on pods because the namespaces differ.
 
-    For example, a LimitRange applies to no pod, or a pod without a namespace refers to a ConfigMap in kube-system. A
-    warning about the whole experiment is worded the same for every stage, so that reports show it once.
+    For example, a LimitRange is in ``shop``, but no pod is. Or a pod refers to a ConfigMap in kube-system, but the
+    pod's manifest names no namespace.
     """
     if not experiment.merges_namespaces:
         return []
@@ -188,9 +191,10 @@ def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
 
 
 def explain_conflict(stage: StagePods, experiment: Experiment) -> str:
-    """Return why a stage cannot give each pod exactly the LimitRanges and quotas of the pod's original namespace.
+    """Return an error message if running a stage's pods in one namespace would give a pod the wrong policies.
 
-    Return an empty string if there is no such conflict.
+    For example, a LimitRange from ``shop`` would also apply to a pod from ``blog``. Return an empty string if each pod
+    gets exactly the LimitRanges and quotas of its original namespace.
     """
     policies = [policy for policy in list_policies(stage, experiment) if policy.written]
     if not policies:
@@ -225,7 +229,10 @@ def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[ResidentPod
 
 
 def validate(stage: StagePods, experiment: Experiment) -> None:
-    """Raise UsageError if a policy, or the copy of an object, would act on a pod of another namespace."""
+    """Raise UsageError if running a stage's pods in one namespace would change which objects apply to a pod.
+
+    For example, a LimitRange from ``shop`` or a ConfigMap from kube-system would also reach a pod from ``blog``.
+    """
     if conflict := explain_conflict(stage, experiment):
         raise UsageError(conflict)
     for obj, namespaces in find_copies(stage, experiment).items():
@@ -241,10 +248,12 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return how the stage's LimitRanges and quotas act differently on each pod than they would in the user's cluster.
+    """Return each pod's substitutions (differences from the user's cluster) that concern LimitRanges and quotas.
 
-    For example, ``{"web": {ONE_REPLICA: ["web"]}}`` says that a quota counts only one replica of ``web``. The lists
-    name the pods or the kinds of policy that a difference concerns.
+    For example, the lab runs only one replica of a Deployment, so a quota counts less than it would in the cluster. If
+    the pod ``db`` is created after such a replica, ``web``, the result includes ``{"db": {ONLY_PODS: ["web"]}}``. The
+    outer key is the affected pod, and the inner key is the substitution. The list names the cause: pods, or kinds of
+    policy such as ``LimitRange``.
     """
     policies = list_policies(stage, experiment)
     if not policies:

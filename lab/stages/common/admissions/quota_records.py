@@ -65,7 +65,7 @@ class QuotaNamespace:
 
     @property
     def stuck(self) -> list[str]:
-        """The pods of the Deployments whose rollout cannot replace a single pod."""
+        """The names of the pods whose Deployment has a stuck rollout: the quotas leave no room to replace any pod."""
         return [pod for pod, result in self.rollouts.items() if result.is_stuck]
 
 

@@ -40,9 +40,9 @@ class Admission:
     """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
     is_rollout_stuck: bool = False
     owner_rejection: str = ""
-    """Why the API server rejected the pod's workload, such as its Deployment. Empty if there was no such rejection.
+    """Why the API server rejected the pod's owner, such as its Deployment. Empty if there was no such rejection.
 
-    If the workload's manifest is merely incomplete, the lab still runs the pod.
+    If the owner's manifest is merely incomplete, the lab still runs the pod.
     """
 
     @property

@@ -143,16 +143,15 @@ class StageContext:
     problems: list[str] = field(default_factory=list)
     """The errors after which the stage continued, such as a pod that did not start. They explain UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
-    """The pods that did not start and would fail again on a retry, because they are rejected, do not fit or crash.
+    """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash.
 
-    The eviction stage adds ``hog``, its pod that fills the node's memory, if the stage cannot safely cause memory
-    pressure.
+    The eviction stage also adds ``hog``, its pod that fills the node's memory, if filling the memory would be unsafe.
     """
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The manifests of the currently applied objects, other than pods. All stages on a node share this mapping.
+    """The Kubernetes objects, other than pods, that stages have applied on this node and not yet deleted.
 
-    A key is ``(name, comment)``: the object's name in the experiment, and the comment from ``policies.format_moves``,
-    such as ``# LimitRange: lab``. So the key changes if a later stage puts the object into another namespace.
+    A value is a set of YAML manifests. Its key has two parts: the name of the manifest in the experiment, and a comment
+    from ``policies.format_moves`` that gives the target namespaces. All stages on a node share this mapping.
     """
     gate: PodGate = field(default_factory=PodGate)
 
@@ -560,5 +559,5 @@ def _read_running(name: str, pod: JSON) -> RunningPod:
 
 
 def _get_last_object(manifest: str) -> str:
-    """Return the last YAML document of a manifest, which is the pod. The earlier documents are already applied."""
+    """Return the last YAML document of a pod's manifest. That is the Pod; any objects that it needs come before it."""
     return manifest.rpartition("\n---\n")[2]

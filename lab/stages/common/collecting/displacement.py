@@ -1,7 +1,7 @@
-"""Prevent and detect unintended memory pressure that evicts a stage's pods or keeps them off the node.
+"""Prevent and detect displacement: unintended memory pressure that evicts a stage's pods or keeps them off the node.
 
-Such an eviction must not be recorded as the pods' behaviour. The exception is an experiment whose pods write files:
-their page cache and the resulting pressure are part of the measurement, so this module does nothing.
+The lab must not record such an eviction as the pods' behaviour. If an experiment's pods write files, however, they can
+cause memory pressure themselves through their page cache. This module then does nothing.
 """
 
 from __future__ import annotations

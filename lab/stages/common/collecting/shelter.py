@@ -19,10 +19,10 @@ from lab.stages.common.collecting.context import StageContext
 
 @contextmanager
 def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
-    """Yield a StageContext that creates the stage's helper pods in kube-system, away from the user's policies.
+    """Yield a StageContext that shelters the stage's helper pods from the user's policies, where necessary.
 
-    The helper pods are deleted after the ``with`` block, because the next stage would not look for them in kube-system.
-    If the stage applies no namespaced object and no admission policy, ``ctx`` is yielded unchanged.
+    The context creates the helper pods in kube-system, and they are deleted after the ``with`` block. If the stage
+    applies no namespaced object and no admission policy, no shelter is needed, and ``ctx`` is yielded unchanged.
     """
     experiment = ctx.experiment
     kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}

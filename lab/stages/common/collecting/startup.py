@@ -28,7 +28,7 @@ CONFIRM_S = 3.0
 """How many seconds a pod must stay stuck before the lab reports it. The scheduler's and kubelet's caches may lag."""
 SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available")
-"""Phrases in Kubernetes messages that mark an often temporary obstacle to a pod's start, such as a new node's taint."""
+"""Phrases in Kubernetes messages which show that a stuck pod may still start, as when a new node is still tainted."""
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")

@@ -15,7 +15,10 @@ MAX_OTHER_WORK = 0.1
 FREE_CORE_SHARE = 0.5
 """How many more cores unrelated programs may use for each core that the node does not need."""
 MAX_VCPU_WAIT = 0.1
-"""The largest fraction of a measurement for which a vCPU may wait for a host core. Only old results record that."""
+"""The largest fraction of a measurement's time that a virtual CPU of the node may spend waiting for a host core.
+
+Only results from earlier versions of the lab record this waiting time.
+"""
 NEIGHBOURS = 2
 """The minimum number of busy processes in the neighbour, the pod that competes with the measured pod for CPU.
 

@@ -42,10 +42,10 @@ class WaitBudget:
 
 
 def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | None:
-    """Return how many cores other programs used in about the last 5 seconds, if that exceeds their limit.
+    """Return the recent CPU usage of other programs, in cores, if it is in excess of their limit.
 
-    The lab's own commands do not count. Return None if the usage is within the limit, or if ``snapshots`` (readings of
-    the CPU counters) do not show the usage, as for a remote node.
+    The usage is the average over about the last 5 seconds, without the lab's own commands. Return None if the usage is
+    within the limit, or if ``snapshots`` (readings of the CPU counters) do not show the usage, as for a remote node.
     """
     if not snapshots or "lab_s" not in snapshots[-1]:
         return None
