@@ -78,9 +78,12 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
     """Return the names of the stages that run if the command line selects none.
 
-    These are the stages under ``[stages]`` in cases.toml. If that table is empty, the stages in ``claimed`` run, which
-    are the ones that the claims in CLAIM.md refer to. They are followed by ``steps`` if the experiment has steps,
-    otherwise by ``watch`` if it uses real images, and otherwise by ``class`` and ``kernel``.
+    These are the stages under ``[stages]`` in cases.toml. If there are none, the list starts with ``claimed``, the
+    stages that CLAIM.md refers to. It ends with the first of these that applies:
+
+    * ``steps``, if the experiment has steps;
+    * ``watch``, if the experiment uses real images;
+    * ``class`` and ``kernel``.
     """
     if experiment.stages:
         return list(experiment.stages)

@@ -34,10 +34,9 @@ With ``fieldValidation=Warn``, a field that the version does not know is dropped
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the manifests whose hashes identify the stage's inputs.
+    """Return the manifests that the dry-run stage uses, by name, so that they can be hashed.
 
-    The key ``[stages.dry-run]`` holds all pods as one JSON list. Other objects, such as a LimitRange, are listed by
-    name.
+    An object such as a LimitRange has its own entry. All pods share one entry, ``[stages.dry-run]``, as a JSON list.
     """
     pods = canonical_json(list(read_pods(experiment).values()))
     objects = experiment.render_stage(STAGE_NAME)

@@ -60,7 +60,10 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the stage's pods, objects and namespace by name. ``files`` lists any extra cgroup files."""
+    """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name.
+
+    If cases.toml asks the stage to read extra cgroup files, the entry ``files`` names them.
+    """
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 

@@ -237,7 +237,10 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
 
 
 def _explain_unknown(pod: QuotaAdmission) -> UnknownPart | None:
-    """Return why no quota admitted or refused a pod, such as a rejection by a LimitRange; None if a quota did."""
+    """Explain why a pod got no decision from the quotas, for example because a LimitRange rejected it first.
+
+    Return None if the quotas admitted or refused the pod.
+    """
     for response in (pod.create, pod.dry_run):
         if response.is_other_rejection:
             cause = f"is unknown, because the pod was rejected before any quota judged it ({response.message})"
@@ -308,10 +311,11 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Predict which pods the lab's default quota (no BestEffort pods) will refuse, if the user has quotas as well.
+    """Predict which pods will be refused by the quota that the lab adds to the user's own ResourceQuotas.
 
-    `lab plan` warns if a claim in CLAIM.md refers to such a pod. A pod is listed only if it is BestEffort on every
-    Kubernetes version. No pod is listed if there is a LimitRange, which could change the QoS classes.
+    The added quota forbids BestEffort pods, and `lab plan` warns if a claim in CLAIM.md refers to one of them. Only
+    pods that are BestEffort on every Kubernetes version are listed. With a LimitRange, which could change the QoS
+    classes, no prediction is made.
     """
     specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
     is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1
@@ -323,11 +327,11 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
-    """Return the pods whose result depends on the lab's default quota, if that was applied beside the user's objects.
+    """Return the pods whose result was affected by the quota that the lab added to the user's Kubernetes objects.
 
-    These are the pods that the default quota refused. Had they been admitted, they might have exceeded a pod limit in
-    one of the user's quotas. In that case, every pod submitted after the first refusal is included too. A claim in
-    CLAIM.md about any of these pods gets a warning.
+    The added quota forbids BestEffort pods, so every pod that it refused is affected. A refused pod also leaves room
+    under a user's limit such as ``pods: 5``. If the refused pods would have exceeded that limit, all pods submitted
+    after the first refusal are affected too. A claim in CLAIM.md about an affected pod gets a warning.
     """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC
@@ -341,7 +345,7 @@ def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
 
 
 def _count_free_places(raw: Raw) -> Iterator[Fraction]:
-    """Yield the unused part of each pod limit in the user's quotas: 2 for ``pods: 5`` with three pods admitted."""
+    """Yield how many more pods each of the user's quotas would admit: 2 for ``pods: 5`` with three pods admitted."""
     for quota in filter(_is_counted, _list_items(json.loads(raw["quota-after.json"]))):
         if quota["metadata"]["name"] == DEFAULT_QUOTA:
             continue

@@ -45,9 +45,10 @@ def validate(stage: Stage, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return a warning for each key of cases.toml that a stage ignores or overrides.
+    """Return a warning for each place where a stage does something other than what the user wrote (a substitution).
 
-    Also warn about objects, such as a LimitRange, that do not apply to the pods because the namespaces differ.
+    For example, the cpu stage overrides a pod's ``lives_s`` in cases.toml. A stage may also ignore a key, or a
+    LimitRange may have no effect because it is in a different namespace from the pods.
     """
     lines = policies.describe_unreached(stage, experiment)
     if not stage.use.settings:
@@ -66,9 +67,10 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 
 
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
-    """Return warnings about pods that are not measured.
+    """Return warnings about pods that the experiment defines but leaves unused.
 
-    A pod is reported if one of the ``planned`` stages leaves it out by default, or if none of ``stages`` uses it.
+    A pod gets a warning if none of ``stages`` uses it. ``planned`` holds the stages that are about to run. A pod also
+    gets a warning if one of those stages chooses its pods by default and leaves that pod out.
     """
     lines = []
     unused = list(experiment.pods)

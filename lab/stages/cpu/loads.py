@@ -18,10 +18,10 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""The key that marks a cpu result for which the user set the neighbour pod's ``busy`` (its number of busy processes).
+"""The key, among a cpu result's stored inputs, that says that the user chose the neighbour pod's load.
 
-The key is stored with the result's inputs, because the manifest can look the same with the default of one process per
-CPU.
+By default, the neighbour runs one busy process per CPU. With ``busy = 2`` in cases.toml, it runs two on any node. The
+manifest can be the same in both cases, so only this key tells them apart.
 """
 
 
@@ -98,7 +98,7 @@ def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
 
 
 def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
-    """Return the conditions for measuring pod ``name``, such as 1 busy process in it and 2 in the competing pod.
+    """Return the ``Demand`` for measuring pod ``name``: how many busy processes it and the competing pod must run.
 
     ``pods`` maps pod names to the specs that the API server stored. Those specs show whether a LimitRange gave the
     competing pod a CPU limit, in which case the node may have idle CPUs.

@@ -126,10 +126,10 @@ class ValidWindow:
 
 
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
-    """Choose one CPU measurement for each (repetition, pod) in ``shares.turns``. An item is None if no try was valid.
+    """Return one valid CPU measurement, or None, for each (repetition, pod) in ``shares.turns``.
 
-    The valid try with the least CPU steal time is chosen. For results from before revision 7 of the lab's measuring
-    method, the last valid try is chosen.
+    If a pod has several valid measurements in one repetition, the one with the least CPU steal time is selected. Older
+    results, which lack ``max_steal_difference``, use the last one instead.
     """
     valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:

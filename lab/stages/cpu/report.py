@@ -37,10 +37,10 @@ from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
-"""Reports merge the CPU results of two Kubernetes versions into one range if they differ by no more than this.
+"""A difference in cores, or in the ratio between pods, that is always small enough to count as noise.
 
-The limit applies to cores and to the ratio between pods. It rises to ``RELATIVE_NOISE`` times the value if that is
-larger.
+Reports show the values of two Kubernetes versions as one range if they differ only by noise. For larger values,
+``RELATIVE_NOISE`` allows a larger difference.
 """
 WEIGHTS_CAPTION = (
     "The weights while each pod ran next to the neighbour. "

@@ -241,9 +241,10 @@ def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) 
 
 
 def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
-    """Return a pod's repetition to measure again, because the pod had more CPU steal time than another pod.
+    """Choose a measurement to repeat when CPU steal time was uneven, so that one pod suffered more than another.
 
-    Return None if the steal times are similar, or no tries are left. All ``turns`` must have a valid measurement.
+    Each of ``turns`` is one pod in one repetition, and must already have a valid measurement. Return None if the pods'
+    steal times are similar, or no tries are left.
     """
     pods = {turn.pod for turn in turns}
     medians = {pod: statistics.median(turn.steal for turn in turns if turn.pod == pod) for pod in pods}

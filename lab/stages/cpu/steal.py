@@ -50,7 +50,7 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 
 
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
-    """Return a copy of ``shares`` in which each pod's cores are corrected for steal time: 0.51 at 15 % becomes 0.60.
+    """Return a copy of ``shares`` with each pod's stolen CPU time restored: 0.51 cores at 15 % steal become 0.60.
 
     A margin of error is then added for the pods in ``raised``, and subtracted for the pods in ``lowered``.
     """

@@ -27,7 +27,7 @@ Each measurement stores this limit. The figure comes from benchmarks/cpu_thresho
 MIN_BUSY = 0.95
 """The lowest CPU utilisation of the node in a valid measurement, if the neighbour pod can keep all CPUs busy."""
 MIN_RUNNING = 0.95
-"""A CPU measurement is valid only if each pod's busy processes are all runnable in this fraction of the samples."""
+"""In a valid CPU measurement, at least this fraction of the samples show all of a pod's busy processes runnable."""
 MAX_STEAL = 0.1
 """The largest fraction of CPU steal time in a valid measurement, unless another limit was stored with it.
 

@@ -28,7 +28,7 @@ ROOMY_MIB = 200
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""Under memory pressure, ``memory.available`` minus MemAvailable is assumed to grow by at least this much.
+"""The least by which ``memory.available`` is assumed to rise relative to MemAvailable as the node's memory fills.
 
 The figure was measured on Debian's kernel, which reported no active page cache.
 """
@@ -78,11 +78,11 @@ class Available:
 
 
 def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | None:
-    """Detect that filling the node's memory failed because the kubelet saw no memory pressure.
+    """Detect a miss: the lab filled the node's memory, but the kubelet saw no memory pressure.
 
-    In that case, MemAvailable was below the eviction threshold but the kubelet's ``memory.available`` was not, and both
-    figures are returned. Otherwise, return None. ``hog`` is the output of node-scripts/hog.py, and ``config`` is the
-    kubelet configuration.
+    In a miss, MemAvailable is below the eviction threshold but the kubelet's ``memory.available`` is not. Return both
+    figures, or None if there was no miss. ``hog`` is the output of node-scripts/hog.py, and ``config`` is the kubelet
+    configuration.
     """
     held = None if hog[-1]["ok"] else read_held(hog, config)
     if held is None:
@@ -92,10 +92,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
 
 def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return (available memory, eviction threshold in MiB) at the end of the memory pressure.
+    """Return the level at which the lab held the node's available memory, and the eviction threshold in MiB.
 
-    The available memory is the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if
-    no such sample has both the kubelet's and the kernel's figure.
+    The level is the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if none of
+    those samples has both the kubelet's ``memory.available`` and the kernel's MemAvailable.
     """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:

@@ -49,10 +49,12 @@ class Headroom:
 def wait_for_sample(
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
-    """Poll the kubelet's stats summary for a sample of the node's memory. Return ``(read(sample), summary text)``.
+    """Wait for a usable sample of the node's memory in the kubelet's stats summary.
 
-    The first sample can be outdated, so it is accepted only if ``is_enough(read(sample))`` is true. Otherwise, wait for
-    a newer sample, and raise WaitTimeout if none arrives.
+    The first sample can be outdated. If ``is_enough`` rejects its figures, wait for the next sample and accept that one
+    unchecked. Raise WaitTimeout if none arrives.
+
+    Return the figures that ``read`` extracts from the sample, and the text of the summary.
     """
     times: set[str] = set()
 
@@ -72,10 +74,10 @@ def wait_for_sample(
 
 
 def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
-    """Check that pods using ``pods_mib`` in total fit above the eviction threshold, and return the memory figures.
+    """Raise NodeError if starting pods that use ``pods_mib`` in total would take the node to its eviction threshold.
 
-    Raise NodeError if the pods do not fit. The kubelet's first sample can be outdated, so a shortage must show in a
-    newer sample. Return None if no such sample arrives in time.
+    The kubelet's first memory sample can be outdated, so a second sample must confirm a shortage. Return the memory
+    figures, or None if the kubelet gives no usable sample in time.
     """
 
     def read(sample: pressure.NodeMemorySample) -> Headroom:

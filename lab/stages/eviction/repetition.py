@@ -27,7 +27,10 @@ from lab.stages.eviction.crossing import find_miss
 HELD_MIB = 100
 """A repetition is valid only if the median MemAvailable after the first eviction is this close to its target."""
 LEAST_DISTANCE_MIB = 2
-"""An eviction order can identify a ranking rule only if the pods' "usage minus request" differs by this much."""
+"""The least by which any two pods must differ in memory usage minus request.
+
+If two pods are closer than this, the lab does not infer the kubelet's ranking rule from the eviction order.
+"""
 DRIFT_MIB = 12
 """If a pod's working set changes by more than this before its eviction, the predicted eviction orders do not apply."""
 CRITICAL_POD = "kube-system/critical"
@@ -204,11 +207,13 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
 def resolve_slow_kills(
     events: Sequence[EvictionEvent], names: Mapping[str, str]
 ) -> tuple[list[EvictionEvent], list[str]]:
-    """Treat pod kills that timed out as evictions. Return (all events after that change, short names of those pods).
+    """Count a slow kill, in which a pod does not stop before the kubelet's timeout, as an eviction.
 
-    After a timeout the kubelet logs "pod failed to evict", but ``evictPod`` in eviction_manager.go still returns true.
-    Such a pod counts as evicted only once its cleanup is logged, or the kubelet no longer ranks it. If the kubelet
-    chooses the same pod again before then, that does not count as a second eviction.
+    The kubelet logs "pod failed to evict" for a slow kill, although the pod may still stop afterwards. If the log later
+    shows the pod's cleanup, or a ranking without the pod, the ``failed`` event is replaced with an ``evicted`` event.
+    Further attempts to evict that pod are dropped.
+
+    Return the corrected list of events, and the slowly killed pods under their short names from ``names``.
     """
     resolved: list[EvictionEvent] = []
     slow: list[str] = []
@@ -486,10 +491,10 @@ def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str
 def _judge_critical_pods(
     rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
 ) -> bool | None:
-    """Return whether the kubelet always ranked critical pods last for eviction, or None if that is unknown.
+    """Return whether the kubelet always ranked critical pods last for eviction. The user's critical pods are ignored.
 
-    The answer is unknown if no critical pod was ranked. It is also unknown if the critical pods were not last and the
-    rankings include pods that the lab did not create. Critical pods that the experiment itself defines are ignored.
+    Return None if no other critical pod was ranked. Also return None instead of False if the rankings include a pod
+    that the lab did not create.
     """
     ignored = critical.intersection(names)
     remaining = []

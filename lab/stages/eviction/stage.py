@@ -282,8 +282,8 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def params(options: Options) -> dict[str, Any]:
     """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
 
-    The values assume the lab's default eviction threshold. If the user sets another threshold, it is stored with the
-    kubelet settings and not here.
+    ``threshold`` is always the lab's default eviction threshold. A threshold that the user sets is stored separately,
+    with the kubelet settings.
     """
     return {
         "threshold": EVICTION_THRESHOLD,

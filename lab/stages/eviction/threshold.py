@@ -15,9 +15,10 @@ from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
 SHORTAGE_MIB = 200
-"""How far below the eviction threshold the stage pushes MemAvailable, but at most to half of the threshold.
+"""How far below the eviction threshold the stage normally pushes MemAvailable.
 
-The ``crossing`` module lowers this target further if the kubelet would not see a shortage.
+For a threshold under 400 MiB, the distance is half of the threshold instead. The ``crossing`` module increases the
+distance if the kubelet would not see a shortage.
 """
 LEAST_MIB = 180
 """The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
@@ -65,10 +66,10 @@ class Threshold:
 
 
 def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
-    """Return the eviction threshold that the stage will cross: the higher of ``evictionHard`` and ``evictionSoft``.
+    """Choose whether the stage aims to cross ``evictionHard`` or ``evictionSoft``, and return that threshold.
 
-    ``config`` is the kubelet configuration. If the soft threshold's grace period is ``LONG_GRACE_S`` or more, the hard
-    threshold is chosen, unless it is too low to cross safely.
+    The higher threshold in ``config``, the kubelet configuration, normally wins. A soft threshold with a long grace
+    period (``LONG_GRACE_S`` or more) wins only if the hard threshold is also too low to cross safely.
     """
     hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
     soft_mib = _read_mib(config, "evictionSoft", capacity_mib)
