@@ -66,12 +66,13 @@ class Candidate(Generic[Stored]):
 
 
 def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
-    """Pick one of the user's attempts (stored measurements) for each column of a stage's table.
+    """Pick the stored measurement to show in each column of a stage's table.
 
-    Return a pair: the picked attempts, and a flag that is True if their inputs, such as a manifest, differ.
+    Return a pair: the picked measurements, and True if they cannot share a table because an input differs, such as a
+    manifest.
 
-    ``cells`` has one list of attempts for each Kubernetes version with its feature gates. Each list is sorted by
-    :func:`rank`. A list is skipped if all of its attempts ship with the lab.
+    ``cells`` has one list of candidates for each column (a Kubernetes version with feature gates), sorted by
+    :func:`rank`. A column is skipped if the user has not measured it.
     """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
     fitting = [list_samples(ranked) for ranked in cells]
@@ -84,10 +85,13 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 
 
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
-    """Return the user's newest attempt (stored measurement) for each combination of ``--reps`` and ``--order``.
+    """Return the measurements that compete for one table column: the user's newest for each choice of flags.
 
-    ``ranked`` has the attempts of one stage and Kubernetes version, newest first. Only attempts that match the
-    experiment's current files are considered. If none matches, the files of the newest attempt serve as the standard.
+    For example, after two runs with ``--reps 3`` and one with ``--reps 1``, the earlier of the two is left out. The
+    flags that count are ``--reps`` and ``--order``.
+
+    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. All returned measurements used
+    the same experiment files: the current files if possible, and otherwise the files of the newest measurement.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)
@@ -122,10 +126,9 @@ def rank(attempt: Attempt) -> tuple[bool, float, int]:
 
 
 def get_facts(attempt: Attempt) -> Facts:
-    """Return the type of node that an attempt ran on, as sorted pairs such as ``("provider", "local")``.
+    """Return the facts that define a stored measurement's node type, as sorted pairs like ``("provider", "local")``.
 
-    Attempts (stored measurements) can share a table only if all their pairs are equal. A missing pair is not a
-    wildcard.
+    Two measurements can share a table only if they have exactly the same pairs.
     """
     return tuple(sorted(attempt.environment.must_agree.items()))
 

@@ -81,9 +81,9 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
 
 
 def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
-    """Return texts such as ``containerd (2.1.9 / 2.2.0)`` for what else could explain why two measurements differ.
+    """Return the causes other than Kubernetes that could explain why two stored measurements differ.
 
-    The texts mention neither Kubernetes itself nor the number of nodes that ran in parallel.
+    Each cause is a text such as ``containerd (2.1.9 / 2.2.0)``. The number of nodes that ran in parallel is left out.
     """
     differences = contrast(first, second, experiment)
     return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()
@@ -155,10 +155,10 @@ def _format_software(first: Attempt, second: Attempt) -> list[str]:
 
 
 def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
-    """Return ``["steps: nodes in parallel (1 / 2)"]`` or similar if two measurements differ in that number of nodes.
+    """Return a note if one measurement ran with more nodes in parallel than the other, or else an empty list.
 
-    Parallel nodes slow each other down, which affects only durations. The list is therefore empty unless both
-    measurements include a duration.
+    An example is ``["steps: nodes in parallel (1 / 2)"]``. Parallel nodes slow each other down, which affects only
+    durations. There is therefore no note unless both measurements include a duration.
     """
     name = f"{first.stage}: nodes in parallel"
     old, new = (

@@ -87,9 +87,10 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def trials(self) -> list[Stored]:
-        """The user's up-to-date measurements that reports omit because they used another ``--reps`` or ``--order``.
+        """The user's trial measurements: up to date, but not shown because ``--reps`` or ``--order`` differed.
 
-        An example is a run of one version with ``--reps 1``, if the table shows three repetitions for all versions.
+        For example, a table shows three repetitions for all versions. A run of one version with ``--reps 1`` is then a
+        trial.
         """
         trials = []
         for winner in self.winners:
@@ -131,10 +132,10 @@ class ResultGrid(Generic[Stored]):
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """The state, such as CURRENT or MISSING, of each stage on each version and node type that the user measured.
+        """A Standing (a state such as CURRENT or MISSING) for each combination of stage, version and node type.
 
-        Each stage needs only one result for each Kubernetes version. ``needs_run`` is therefore set for at most one
-        node type, and is not set at all if any node type already has a usable result.
+        Only the Kubernetes versions and node types that the user has run are included. A stage needs just one result
+        for each version, on any node type. If that result is lacking, ``needs_run`` is set for only one node type.
         """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
@@ -151,10 +152,10 @@ class ResultGrid(Generic[Stored]):
         return standings
 
     def find_better_kinds(self) -> dict[Facts, Facts]:
-        """Map each node type on which a stage failed to a node type on which that stage succeeded.
+        """Map each node type on which a stage failed to a better node type, on which the same stage succeeded.
 
-        The success must be with the same Kubernetes version and provider. For example, a small droplet size could map
-        to a larger one.
+        For example, a small droplet size could map to a larger one. Both measurements must have the same Kubernetes
+        version and provider.
         """
 
         def identify(standing: Standing) -> tuple[object, ...]:
@@ -270,11 +271,13 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the names of the inputs, such as ``manifest/web``, that keep ``reference`` out of the reports.
+    """Return the inputs, such as ``manifest/web``, whose differences keep a shipped measurement out of the reports.
 
-    ``reference`` is a measurement that ships with the lab, and ``winners`` are the measurements that reports show. An
-    input is listed if it differs between ``reference`` and a winner of the same stage and node type. If any winner is
-    the user's own, the inputs that were edited after ``reference`` was measured are listed too.
+    The lab ships with results, which stop being comparable when the user edits a manifest. ``reference`` is such a
+    result, and ``winners`` are the measurements already chosen for the reports.
+
+    ``reference`` is compared with each winner of the same stage and node type. If the user measured any of the winners,
+    ``reference`` is also compared with the experiment's current files.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

@@ -27,11 +27,13 @@ class Offer:
 
 
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
-    """Return an Offer for each stored measurement in ``attempts``. The Offer says whether it is valid and new.
+    """Decide which measurements from another results folder to import, and return an Offer for each of ``attempts``.
 
-    A measurement is valid only if the local CLAIM.md is committed, and the claims that apply to the measurement were
-    written before it started. A measurement is new if it is not among ``known``. A valid measurement also counts as new
-    if ``known`` has only an invalid copy of it.
+    ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement, or
+    if the offered copy is valid and the local copy is not.
+
+    To be valid, a measurement must have started after its claims in the local CLAIM.md were written, and that file must
+    be committed.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}

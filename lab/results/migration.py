@@ -1,12 +1,12 @@
-"""Work out which claims in CLAIM.md existed when an old attempt (one stored measurement of a stage) started.
+"""Work out which claims in CLAIM.md existed when a measurement started, if the measurement did not record that.
 
-Storage formats 1 and 2 did not record this, and a stored attempt is never changed. The digests of the claims therefore
-go into a ``claims.json`` next to the attempt's folder, keyed by the hash of the attempt's SHA256SUMS.
+A claim counts as a prediction only if it was written before the measurement. Storage formats 1 and 2 did not record the
+claims, and a stored measurement is never changed. The digests of the claims therefore go into a ``claims.json`` next to
+the measurement's folder. That file has one entry for each measurement, keyed by the hash of its SHA256SUMS.
 
-The evidence is the attempt's ``verdict.json`` or the Git history. An entry that is based on evidence lists only claims
-that provably existed, and can grow later. Without evidence, the oldest known claims are assumed, and the entry has
-``"assumed": true``. Such an entry detects only later edits of CLAIM.md, and is replaced as soon as there is evidence.
-If you delete an entry, the lab computes it again.
+An entry normally lists the claims that provably existed, according to the measurement's ``verdict.json`` or the Git
+history. Without such evidence, the entry lists the oldest known claims and has ``"assumed": true``, until evidence
+appears. If you delete an entry, the lab computes it again.
 """
 
 from __future__ import annotations
@@ -89,10 +89,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """Write to ``claims.json`` which claims in CLAIM.md existed when each old measurement started.
+    """Migrate measurements of storage formats 1 and 2, which did not record the claims that CLAIM.md had at the time.
 
-    Measurements that recorded this themselves are skipped. If there is no evidence and the claims are only assumed,
-    they are written only with ``store_assumed``.
+    The claims are worked out and written to ``claims.json``. If they can only be assumed, for lack of evidence, they
+    are written only with ``store_assumed``.
     """
     for attempt in attempts:
         prior = find_prior_claims(attempt, file)

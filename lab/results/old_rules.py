@@ -39,21 +39,21 @@ from lab.results.store import Attempt
 from lab.stages.common.admissions.records import read_admissions
 
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
-"""The releases of the lab that treated stored logs as complete, and did not record what was cut or masked."""
+"""The releases of the lab that did not record gaps in stored logs, such as dropped lines or masked Secrets."""
 _REAL_IMAGES = "script/pod_watch.py"
-"""The input whose hash a measurement of releases up to 0.4.0 recorded if it stored container logs and masked text."""
+"""The node script that, up to lab 0.4.0, was among a measurement's inputs if container logs were stored."""
 _LAST_WITH_WRITTEN_RESTARTS = 5
-"""The last revision of the lab (release 0.7.1) in which ``restarts`` was the plain ``restartCount``."""
+"""The last revision of the lab's measuring method in which ``restarts`` was the plain ``restartCount`` (lab 0.7.1)."""
 _LAST_WITH_ONLY_SNAPSHOTS = 7
-"""The last revision in which the steps stage did not watch the pods."""
+"""The last revision of the lab's measuring method in which the steps stage saw pods only at the end of each step."""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
-    """Return the raw files of a stored measurement by name, plus an empty entry for each OldRule that applies.
+    """Return a stored measurement's raw files by name, plus markers that say by which old rules to parse them.
 
-    An entry such as ``whole-tails`` tells the parsers to read the files as the lab did at the time of the measurement.
-    ``folder`` is the experiment's folder.
+    A measurement from an earlier release of the lab must be parsed as that release parsed it. Each marker is an OldRule
+    key, such as ``whole-tails``, with an empty text. ``folder`` is the experiment's folder.
     """
     raw = attempt.raw()
     rules = []
@@ -71,10 +71,10 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
 
 
 def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
-    """Return whether an old measurement may have applied a Secret, so that ``***`` in its output may hide a value.
+    """Return whether a stored measurement may have applied a Secret, so that ``***`` in its output may hide a value.
 
-    A measurement records the names of its manifests but not their kinds. The answer is False only if it had no
-    manifests that could be Secrets, or if those manifests are unchanged today and contain no Secret.
+    A measurement records the names of its manifests but not their kinds, so the kinds are looked up in the experiment's
+    current files. If a manifest that could be a Secret has been edited or removed since, the answer is True.
     """
     names = {key.removeprefix("manifest/") for key in attempt.stamp.inputs if key.startswith("manifest/")}
     objects = names.difference(_NOT_OBJECTS, read_admissions(raw))

@@ -21,17 +21,18 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 SUBSTITUTED_KEYS = "substituted_keys"
-"""The key in ``Attempt.extra`` for warnings that a stage did not honour some of the user's settings or policies."""
+"""The key in ``Attempt.extra`` for warnings that a stage ignored or overrode the user's settings or policies."""
 UNSTARTABLE = "unstartable.txt"
 """The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
-    """A warning to add to a verdict if today's rules would judge an old measurement differently.
+    """A warning for a verdict that would be different if the measurement were parsed by the lab's current rules.
 
-    The warning concerns claims in CLAIM.md that use the value ``name``, such as ``restarts``. Each claim is judged with
-    and without the old ``rule``. ``aspect`` selects what to compare in the two judgements, such as the verdict.
+    For example, earlier releases of the lab counted an eviction as a restart, and their measurements are still parsed
+    by that ``rule``. If CLAIM.md mentions ``name`` (here ``restarts``), its claims are judged both with and without the
+    rule. The warning is added if the two judgements differ in ``aspect``, such as the verdict.
     """
 
     rule: OldRule

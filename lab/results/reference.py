@@ -14,10 +14,10 @@ from lab.core.model import JSON
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key in ``stamp.json`` that marks a copy of a measurement that ships with the lab.
+"""The key in ``stamp.json`` that marks an imported copy of a measurement that ships with the lab.
 
-The key is needed only if ``shipped_runs.txt`` does not list the copy's run ID. Release 0.9.0 set the key on everything
-that ``--add`` imported from ``_reference/``.
+Shipped measurements are normally recognised by their run IDs in ``shipped_runs.txt``. The key identifies a copy whose
+run ID is not listed there.
 """
 
 
@@ -38,7 +38,7 @@ def is_damaged_reference(path: Path) -> bool:
 
 
 def is_in_folder(path: Path) -> bool:
-    """Return whether the folder of an attempt, ``<cell>/<stage>/<attempt>``, is directly below ``_reference/``."""
+    """Return whether a measurement's folder has the form ``_reference/<Kubernetes version>/<stage>/<number>``."""
     return path.parent.parent.parent.name == FOLDER
 
 

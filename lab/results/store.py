@@ -249,7 +249,7 @@ class Store:
         return _load(folder, packed)
 
     def list_remnants(self) -> list[Path]:
-        """Return the folders, such as ``0001-7c1e09ab``, that are left over from deleted measurements.
+        """Return the remnants of deleted measurements: folders such as ``0001-7c1e09ab`` that contain no results.
 
         A folder is not listed if its measurement is in ``attempts.tar.xz``.
         """
@@ -328,8 +328,8 @@ class Store:
 class AttemptWriter:
     """Collects the raw output of a running stage, which :meth:`seal` then stores as an attempt (one measurement).
 
-    If the ``with`` block ends without a call of :meth:`seal`, no file remains among the results. Output that was
-    collected in a ``scratch`` folder stays there, so a lost node or SIGKILL needs no cleanup and loses nothing.
+    If the stage is interrupted, the ``with`` block ends before :meth:`seal`, and no file remains in the results folder.
+    If the output was collected in a ``scratch`` folder, it stays there, even after SIGKILL.
     """
 
     def __init__(self, folder: Path, record: JSON, scratch: Path | None) -> None:
@@ -469,9 +469,9 @@ def _flush(path: Path) -> None:
 
 
 def _is_remnant(folder: Path) -> bool:
-    """Return whether a folder is left over from a deleted measurement: no SHA256SUMS, ``stamp.json`` or raw output.
+    """Return whether a folder is a remnant of a deleted measurement: no SHA256SUMS, ``stamp.json`` or raw output.
 
-    Git leaves such a folder behind if the folder contains an untracked file, such as ``.DS_Store``.
+    When Git deletes a measurement, the folder remains if it contains an untracked file, such as ``.DS_Store``.
     """
     if (folder / SUMS).exists() or (folder / "stamp.json").exists():
         return False

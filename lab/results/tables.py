@@ -76,12 +76,12 @@ class StageTable:
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
-        """The later changes in how the lab measures that would have affected this table's results."""
+        """The changes to the lab's measuring method that this table's results predate, and that would affect them."""
         return self.identities[self.attempts[0].cell.name].missed_changes
 
     @property
     def setup(self) -> node_setup.NodeSetup:
-        """The kernel build that these attempts ran on, if it was the lab's own, and whether Services were running."""
+        """How the table's nodes were set up: which build of the lab's kernel ran, if any, and whether Services ran."""
         return self.identities[self.attempts[0].cell.name].setup
 
     @property
@@ -119,9 +119,9 @@ class Group:
 
     A group has either the user's results or results that ship with the lab, never both.
 
-    Results from another release of the lab, or with another node setup (kernel build and Services), form an extra group
-    beside the main group. In an extra group, ``main_tables`` has the main group's tables by stage. In the main group,
-    ``main_tables`` is empty.
+    Results of one stage do not always fit in one table, for example if two releases of the lab measured them
+    differently. The preferred tables then form the main group, and the other tables form extra groups. An extra group
+    refers to the main group's tables through ``main_tables``, which is empty in the main group.
     """
 
     facts: Mapping[str, str]
@@ -148,14 +148,14 @@ class Group:
 
     @property
     def is_superseded(self) -> bool:
-        """Whether reports prefer other tables (``main_tables``) for the same stages and node type."""
+        """Whether this is an extra group, superseded by the ``main_tables`` for the same stages and node type."""
         return bool(self.main_tables)
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether another release of the lab measured any table of this group differently from the preferred table.
+        """Whether this group is shown apart from the main group because another release of the lab measured it.
 
-        The preferred table of each stage is in ``main_tables``.
+        The other possible reason is a different node setup, such as another kernel build.
         """
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -188,7 +188,7 @@ class Group:
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
-        """Return a (version, feature gates, stage) tuple for each of the group's results that is usable.
+        """Return the (Kubernetes version, feature gates, stage) combinations for which the group has a usable result.
 
         A result is usable if it matches the experiment's current files, did not fail and has no UNKNOWN verdict.
         """
@@ -203,9 +203,9 @@ class Group:
 
 
 def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
-    """Return the Kubernetes version, feature gates and stage of a result, as a key that ignores the node type.
+    """Return the question that a result answers, as a tuple of Kubernetes version, feature gates and stage.
 
-    The distribution's suffix is dropped, so ``v1.37.1+k3s1`` and ``v1.37.1`` give the same key.
+    The node type and the distribution are ignored, so ``v1.37.1+k3s1`` and ``v1.37.1`` give the same tuple.
     """
     return Version.parse(entry.cell.version).plain, entry.cell.changes, entry.stage
 
@@ -238,10 +238,10 @@ def _count_current(groups: Sequence[Group]) -> int:
 
 
 def _split_by_release(standings: Sequence[Standing]) -> list[StageTable]:
-    """Split the results of one stage into tables, so that all columns of a table have the same inputs and node setup.
+    """Split the results of one stage into tables, since different releases of the lab may have measured differently.
 
-    The tables are sorted from newest to oldest. However, a table goes to the end if this release of the lab would
-    measure its results differently.
+    All columns of a table have the same inputs and node setup. The tables that match this release of the lab come
+    first, and otherwise newer tables precede older ones.
     """
     by_key = group_pairs((_get_table_key(standing.identity), standing) for standing in standings if standing.identity)
     return sorted((StageTable(standings=tuple(members)) for members in by_key.values()), key=_rank_table)
@@ -257,10 +257,10 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Combine the result tables of one node type into groups that have at most one table for each stage.
+    """Combine the result tables of one origin (node type, and user or shipped results) into groups for a report.
 
-    ``stages`` has a list of tables for each stage. The first tables of all lists form the main group, the second tables
-    form the next group, and so on.
+    Each item of ``stages`` lists the tables of one stage, with the preferred table first. The main group takes the
+    first table of every stage. The next group takes the second table of every stage that has one, and so on.
     """
     groups: list[Group] = []
     for tables in zip_longest(*stages):
