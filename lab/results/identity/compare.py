@@ -73,17 +73,14 @@ LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """What a stored or planned attempt (one measurement of a stage) measures, in the form that :func:`compare` needs.
+    """Everything that decides whether two measurements of a stage are comparable: inputs, settings and node.
 
-    ``inputs`` has the hashes of what the user controls, such as manifests, as this release would compute them.
-    ``stamp`` has the hashes as they were recorded, and also covers the lab's own inputs, such as node scripts.
-
-    ``missed_changes`` lists the later changes to the lab that would have affected the attempt. Each of these changes
-    adds an entry to ``stamp``. ``settings``, such as a stage's list of pods, are kept apart from ``inputs`` and
-    ``stamp``, because an old attempt may not have recorded any settings.
-
-    ``is_legacy`` means that the attempt has storage format 1 or 2, from releases that rendered pods differently.
-    ``is_edited`` means that the manifests have changed since the attempt was measured.
+    * ``inputs``: hashes of what the user controls, such as manifests, as this release of the lab would compute them
+    * ``stamp``: the hashes as they were recorded, including those of the lab's own files, such as node scripts
+    * ``settings``: values from cases.toml, such as a stage's list of pods; early measurements did not record them
+    * ``missed_changes``: later changes to the lab that would have affected the measurement; each is also in ``stamp``
+    * ``is_legacy``: the measurement has storage format 1 or 2, from releases that rendered pods differently
+    * ``is_edited``: the manifests have changed since the measurement
     """
 
     inputs: Stamp

@@ -28,17 +28,17 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision of the lab that built the pod of a workload, such as a Deployment, from the pod template alone.
-
-Later revisions also add what the workload's controller would add.
-"""
+"""The last revision of the lab that ran bare pod templates, without what a controller would add to the pod."""
 LAST_RETIRED_REVISION = 9
-"""The last revision of the lab that may have applied substitutions (the lab's edits to a pod) that are now retired.
+"""The last revision of the lab that may have edited pods in ways that are now retired.
 
-An example is "API token", which made ``automountServiceAccountToken`` default to false.
+For example, the lab used to make ``automountServiceAccountToken`` default to false.
 """
 SAME_RENDERING = 13
-"""The first revision of the lab that gives a DaemonSet's pod its tolerations, and applies Pod Security labels."""
+"""The first revision of the lab that renders pods the same way as this release.
+
+Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's Pod Security labels.
+"""
 COPIES = 14
 """The first revision of the lab that copies objects, such as ConfigMaps, out of ``kube-*`` namespaces.
 
@@ -50,14 +50,13 @@ the digest of a copied object also covers the namespaces of its copies.
 def update_digests(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return ``stored``, the input hashes of an old measurement, with today's digest for each pod that is unedited.
+    """Return a measurement's input hashes (``stored``), with the digest of each unedited manifest brought up to date.
 
-    Releases of the lab can render the same files differently, and that must not look like an edit by the user.
-    ``manifests`` has today's digests, under names such as ``manifest/web``.
+    A new release of the lab can render the same file differently, which changes its digest. That must not look like an
+    edit by the user. ``manifests`` has today's digests, under names such as ``manifest/web``.
 
-    If the digest of the whole ``manifests/`` folder is unchanged, the user has edited nothing there. Otherwise each pod
-    is rendered in the old way, and its digest is compared with the stored digest. If the old rendering cannot be
-    reproduced, any edit in ``manifests/`` counts as a change, even an edit of a comment.
+    A manifest counts as unedited if the whole ``manifests/`` folder is unchanged, or if rendering the manifest as the
+    earlier release did gives the stored digest.
     """
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
@@ -125,10 +124,10 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
 def _update_replaced_loads(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return today's manifest digests for the unedited pods of an old cpu attempt.
+    """Return today's digests for the unedited pods whose CPU load an earlier release of the lab replaced.
 
-    Old revisions replaced each pod's workload with their own busy loops, so the stored digest can differ although the
-    user has changed nothing.
+    The cpu stage used to run its own busy loops in every pod, whatever load the user had configured. The stored digest
+    can therefore differ from today's although the user has changed nothing.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}

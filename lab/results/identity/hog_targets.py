@@ -15,10 +15,10 @@ HOG_OUTPUT = "hog.jsonl"
 
 
 def had_higher_target(attempt: Attempt) -> bool:
-    """Return whether the memory hog of a stored eviction measurement took less memory than it would take today.
+    """Return whether a stored eviction measurement left too much memory available, because its target was too high.
 
-    The hog is the process that fills the node's memory until MemAvailable falls to a target. The answer is True in two
-    cases:
+    The lab's memory hog allocates memory until the node's MemAvailable falls to the target, so a higher target means
+    less pressure. The answer is True in two cases:
 
     * MemAvailable fell below the eviction threshold, but the kubelet's ``memory.available`` did not.
     * Given the recorded memory figures, the lab would now choose a lower target, or would find no safe target.

@@ -1,8 +1,8 @@
 """The node setup: which build of the lab's kernel a node ran, and whether the node had kube-proxy and CoreDNS.
 
 The user chooses neither, but both can affect a measurement. Measurements therefore share a table only if their node
-setups are equal. Reports keep separate results for each provider and node size, but not for each setup: a measurement
-with a new setup replaces the older measurement.
+setups are equal. If a stage is measured again with another setup, reports show the new measurement instead of the
+earlier one.
 """
 
 from __future__ import annotations

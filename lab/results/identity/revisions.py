@@ -1,11 +1,10 @@
-"""The changes in how the lab measures, each with a test of whether it affects a given stored measurement.
+"""List the changes in how the lab measures, and find the stored measurements that each change affects.
 
-The lab's *revision* is a number that grows with these changes, and every measurement records it. An old measurement
-stays comparable with new ones unless a later change would have affected it. For example, revision 13 gave the pod of a
-DaemonSet its tolerations. An older measurement with such a pod counts as coming from another release of the lab.
+The lab's *revision* is a number that grows with these changes, and every measurement records it. For example, revision
+13 added tolerations to the pods of DaemonSets. An earlier measurement with such a pod is not comparable with new
+measurements, but this change does not affect any other measurement.
 
-A change that affects every measurement of a stage is not listed here; it increments the stage's version instead. A
-measurement always gets a separate table if its revision is newer than the revision of this release.
+A change that affects every measurement of a stage is not listed here; it increments the stage's version instead.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ SOURCES = "sources"
 REVISION = "revision"
 """The key in ``Attempt.extra`` that holds the lab's revision: the version number of how it measures."""
 WRITTEN_LOADS = 10
-"""The first revision of the lab whose cpu stage runs each pod's configured workload instead of its own busy loops."""
+"""The first revision of the lab whose cpu stage runs the load that the user wrote, not the lab's own busy loops."""
 STEADY_FILES = 10
 """The first revision of the lab whose eviction stages wait for a steady working set in pods that write files."""
 EVICTION_STAGES = ("eviction", "eviction-priority")
@@ -162,7 +161,10 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether ``manifests/`` is unchanged since a measurement. Also True if no digest of it was recorded."""
+    """Return False only if the experiment's source files in ``manifests/`` are known to differ from those measured.
+
+    A measurement that recorded no digest of that folder therefore gives True.
+    """
     return attempt.extra.get(SOURCES) in (None, experiment.source_digest)
 
 
@@ -178,7 +180,10 @@ def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old cpu attempt ran the lab's busy loops in a pod that is configured with another workload."""
+    """Return whether the lab replaced the user's CPU load in a pod during a stored measurement of the cpu stage.
+
+    Earlier releases of the lab ran one busy process in each measured pod, even if the user had asked for four.
+    """
     if attempt.stage != "cpu" or experiment.load_error:
         return False
     cpus = int(attempt.environment.must_agree.get("vcpus", 0))
@@ -193,10 +198,10 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the lab would now apply other memory pressure for the eviction threshold of a stored measurement.
+    """Return whether a stored eviction measurement needed more or longer memory pressure than the lab applied.
 
-    That is so if the lab would now leave less than 1000 MiB of the node's memory available, or if a soft threshold has
-    a grace period of at least four minutes.
+    Earlier releases of the lab always left 1000 MiB available, for at most four minutes. That does not suit a low
+    eviction threshold, or a soft threshold with a grace period of four minutes or more.
     """
     if attempt.stage not in EVICTION_STAGES:
         return False
@@ -209,9 +214,9 @@ def _had_higher_target(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old eviction attempt may have filled the node's memory too early.
+    """Return whether a stored eviction measurement filled the node's memory without waiting for pods that wrote files.
 
-    That is so if a pod wrote files, whose page cache may not yet have been part of its working set.
+    The page cache of those files may not yet have counted towards the pod's working set.
     """
     if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= STEADY_FILES:
         return False
@@ -233,9 +238,10 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the recorded container statuses of each pod for which a step had the condition ``pod NAME <state>``.
+    """Return the recorded container statuses of the pods that a step awaited in ``state``.
 
-    An example of such a condition is ``pod web Running``. The statuses come from the pod snapshots of all steps.
+    For example, if a step waited for ``pod web Running``, the state ``Running`` gives every recorded status of the
+    containers of ``web``.
     """
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
@@ -266,16 +272,20 @@ def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether the readiness of a pod in the steps stage depends on a probe, which can change it at any time."""
+    """Return whether a pod in the steps stage had a readiness probe, and so may have been briefly ready or unready.
+
+    Earlier releases of the lab read a pod's status only at the end of each step, and could miss such a state.
+    """
     if attempt.stage != "steps" or not experiment.node.real_images:
         return False
     return any(has_readiness_probes(experiment.render_spec(name)) for name in experiment.pods)
 
 
 def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a step failed while a pod was in a state that made old revisions of the lab wait until timeout.
+    """Return whether a step of a stored measurement may have failed by waiting in vain for a pod to settle.
 
-    Such a pod is Running, and either has a terminated container or lacks ``metadata.generation``.
+    Earlier releases of the lab waited until the deadline if a Running pod had a terminated container, or had no
+    ``metadata.generation``.
     """
     for name in attempt.files:
         if attempt.stage == "steps" and name.endswith("-problem.txt"):

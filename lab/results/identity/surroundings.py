@@ -1,4 +1,4 @@
-"""Find old measurements in which a pod ran with different policies or objects than it would have in a real cluster.
+"""Find stored measurements in which an earlier release of the lab gave a pod other surroundings than a cluster would.
 
 For example, a LimitRange from another namespace applied to the pod, or a ConfigMap was missing.
 """
@@ -24,19 +24,20 @@ UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a LimitRange or ResourceQuota would affect pods of another namespace unless the lab intervened.
+    """Return whether the stage of ``attempt`` has a LimitRange or ResourceQuota that could apply to the wrong pods.
 
-    The check is for the stage of ``attempt``. The lab intervenes by omitting the object, by applying the object in
-    another namespace, or by refusing to run the stage.
+    The lab can run pods from several namespaces in a single namespace. A LimitRange written for ``team-a`` would then
+    also apply to a pod written for ``team-b``. This release of the lab prevents that, but earlier releases did not.
     """
     stage = by_name[attempt.stage]
     return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
 
 
 def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a pod from a ``kube-*`` namespace refers to an object there, such as a ConfigMap.
+    """Return whether a stored measurement moved a pod out of a ``kube-*`` namespace but left behind an object it needs.
 
-    The lab runs such a pod in another namespace, and old revisions did not copy the object along.
+    For example, a pod and its ConfigMap are written for ``kube-system``. The lab runs the pod in another namespace, and
+    earlier releases did not copy the ConfigMap there. The caller must check that ``attempt`` is from such a release.
     """
     copies = policies.find_copies(by_name[attempt.stage], experiment)
     return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in copies)

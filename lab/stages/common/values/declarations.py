@@ -46,10 +46,10 @@ from lab.observe.raw_lines import RawLine
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
 Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
-"""The structure of a stage's values. `lab plan` uses it to check the names in CLAIM.md before anything is measured.
+"""The names that CLAIM.md may use for a stage's values. `lab plan` checks them before anything is measured.
 
-A mapping lists the valid attribute names, as in ``{"peak_mib": None}``. None means that a value's content is not
-checked.
+For example, ``{"peak_mib": None}`` allows the attribute ``peak_mib``. Each key maps to the Shape of that attribute's
+value, where None means that nothing inside the value is checked.
 """
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
@@ -61,8 +61,8 @@ NONE = "none"
 class Each:
     """Describes a collection that a claim in CLAIM.md can read, such as ``pods`` in ``pods['web']``.
 
-    ``item`` is the structure of each member. ``kind`` says what the keys name, such as ``pod``; it is empty if the
-    collection is a list. ``names`` are the valid keys, or None if any key is valid.
+    ``item`` describes the attributes of each member. ``kind`` says what the keys name, such as ``pod``; it is empty if
+    the collection is a list. ``names`` are the valid keys, or None if any key is valid.
     """
 
     item: Shape
@@ -94,10 +94,10 @@ class PodNames:
 
 
 class RecordShape(dict[str, "Shape"]):
-    """The attributes that a claim in CLAIM.md can read from one kind of object, such as a pod, with their structures.
+    """The names of the values that a :class:`Record` declares, so that `lab plan` can find misspelt names in CLAIM.md.
 
-    A claim can read the attributes in ``extras`` by name, but does not get them when it compares or iterates over the
-    whole object.
+    For example, ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. None means that the value has no parts to
+    check. ``extras`` holds the names that a loop over ``pods['web']`` would skip.
     """
 
     def __init__(self) -> None:
@@ -142,13 +142,12 @@ NOT_COMPARED = Rule(is_compared=False)
 class Value:
     """One measured value, as a row of `lab export`, `lab diff` or a table. ``value`` is None if it is missing.
 
-    ``pod`` is empty for the node, and ``source`` is the file and line of the raw output. ``name``, ``rule`` and
-    ``table_order`` are copied from the :class:`Field`. ``is_withheld`` means that the value is left out because
-    something other than the pod may have decided it, such as a node that was short of CPU time.
+    ``pod`` is empty for the node, and ``source`` is the file and line of the raw output. ``is_withheld`` means that the
+    value is left out as unreliable, for example because the node was short of CPU time.
 
     ``quantity`` is the full name, such as ``start: container app cpu.weight``. It consists of the ``step`` (``start``),
-    the ``owner`` (``container app``) and the ``label`` (``cpu.weight``). For a value in a mapping, the label ends with
-    its ``key``. ``subject`` is the name without a particular step or container: ``cpu.weight (container)``.
+    the ``owner`` (``container app``) and the ``label`` (``cpu.weight``). ``subject`` is the same name for any step and
+    any container: ``cpu.weight (container)``.
     """
 
     pod: str
@@ -201,9 +200,10 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, by name, to ``listed`` or ``extras``, for the claims in CLAIM.md.
+        """Add the measured values of ``item``, such as a pod, to the view: the data that claims in CLAIM.md read.
 
-        A claim can read both dictionaries by name. It gets only ``listed`` when it compares or iterates over ``item``.
+        The view has two parts, ``listed`` and ``extras``. A claim can read a value from either part by name, but
+        ``pods['web'] == pods['db']`` compares only the values in ``listed``.
         """
 
     @abstractmethod
@@ -212,23 +212,23 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the attribute names that this entry offers to claims in CLAIM.md, each with its value's structure.
+        """Return the attribute names that this declaration lets CLAIM.md use, each mapped to its :data:`Shape`.
 
-        For example, a plain number gives ``{"peak_mib": None}``. ``keys`` has the names that exist in the experiment,
-        such as ``{"pod": ["web", "db"]}``.
+        For example, a number called ``peak_mib`` gives ``{"peak_mib": None}``, as a number has no parts to check.
+        ``keys`` has the names that exist in the experiment, such as ``{"pod": ["web", "db"]}``.
         """
 
 
 # Compared by identity, so that a stage is hashable.
 @dataclass(frozen=True, eq=False)
 class Record(Generic[T]):
-    """Declares the measured values of one kind of object, such as a pod or a container.
+    """Declares the values that a stage measures for each pod, each container or a similar item.
 
-    A claim in CLAIM.md can read every value by name. When it counts, compares or iterates over the whole object, it
-    gets only the values in ``listed``. So add new values to ``extras``, which changes no existing claim.
+    A claim in CLAIM.md can read any of the values by name, as in ``pods['web'].peak_mib``. It can also use the whole
+    item, as in ``pods['web'] == pods['db']``, and then sees only the values in ``listed``. Add new values to
+    ``extras``, so that such a comparison keeps its result.
 
-    ``locate(parent_place, key, item)`` returns the :class:`Place` (pod, step and title) of the object's rows in
-    reports. For example, ``locate_pod`` uses the key as the pod's name.
+    ``locate(parent_place, key, item)`` returns the :class:`Place` (pod, step and title) of the item's rows in reports.
     """
 
     listed: Sequence[Declaration[T]]
@@ -288,10 +288,10 @@ class Record(Generic[T]):
         return Record(kept, locate=self.locate)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the attribute names that a claim in CLAIM.md may read from this kind of object, with their structures.
+        """Return the attribute names that this record lets CLAIM.md use, each mapped to its :data:`Shape`.
 
-        For example, a pod with one plain number gives ``{"peak_mib": None}``. ``keys`` has the names that exist in the
-        experiment, such as ``{"pod": ["web", "db"]}``.
+        For example, a number called ``peak_mib`` gives ``{"peak_mib": None}``, as a number has no parts to check.
+        ``keys`` has the names that exist in the experiment, such as ``{"pod": ["web", "db"]}``.
         """
         shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
@@ -384,9 +384,9 @@ class Field(Declaration[T]):
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return ``{name: structure}``, such as ``{"peak_mib": None}``, or ``{}`` if the field has no name.
+        """Return the field's name with its :data:`Shape`, so that `lab plan` can check the names in CLAIM.md.
 
-        `lab plan` uses this mapping to check the names in CLAIM.md.
+        A number called ``peak_mib`` gives ``{"peak_mib": None}``. A field without a name gives ``{}``.
         """
         return {self.name: self.shape(keys)} if self.name else {}
 
@@ -404,11 +404,10 @@ class Field(Declaration[T]):
 
 @dataclass(frozen=True)
 class FieldPerKey(Declaration[T]):
-    """Declares values whose names depend on the experiment or the node, such as additional cgroup files.
+    """Declares one :class:`Field` per name, where the names vary by experiment or node, as extra cgroup files do.
 
-    ``list_names(item)`` returns the names of an object's values, and ``declare(name)`` returns the field for one name.
-    ``kind`` says what the names stand for, such as ``file``. A claim in CLAIM.md may use the experiment's names of that
-    kind.
+    ``list_names(item)`` returns the names, and ``declare(name)`` returns the field for one name. ``kind`` says what the
+    names stand for, such as ``file``.
     """
 
     kind: str
@@ -469,10 +468,10 @@ class Include(Declaration[T]):
 
 @dataclass(frozen=True)
 class Nested(Declaration[T]):
-    """Declares the values of a part of an object under the attribute ``name``.
+    """Declares a group of values that CLAIM.md reads through one attribute, ``name``.
 
-    For example, a pod's own cgroup has the name ``pod``, so a claim in CLAIM.md reads ``pods['web'].pod.cpu_weight``.
-    ``select(item)`` returns the part, and ``record`` declares the part's values.
+    For example, the values of a pod's own cgroup are nested under ``pod``, as in ``pods['web'].pod.cpu_weight``.
+    ``select(item)`` returns the cgroup in this case, and ``record`` declares the cgroup's values.
     """
 
     name: str
@@ -488,7 +487,10 @@ class Nested(Declaration[T]):
         yield from self.record.list_values(self.select(item), place, self.name)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the attributes that CLAIM.md may read below ``name``, as in ``{"pod": {"cpu_weight": None}}``."""
+        """Return ``{name: attributes}``, where ``attributes`` are the names that CLAIM.md may use after ``name``.
+
+        For example, ``{"pod": {"cpu_weight": None}}`` allows ``pods['web'].pod.cpu_weight``.
+        """
         return {self.name: self.record.describe(keys)}
 
 
@@ -559,7 +561,7 @@ class Alias(Declaration[T]):
         yield from ()
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the name of the alias in CLAIM.md with its value's structure, such as ``{"class": None}``."""
+        """Return the name that CLAIM.md may use for the alias, with its :data:`Shape`, such as ``{"class": None}``."""
         return self.declaration.describe(keys)
 
 
@@ -580,7 +582,7 @@ def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Pla
 
 
 def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
-    """Return a function for ``Record.locate`` that starts the names of an object's values with its key.
+    """Return a function for ``Record.locate`` that puts a title, made from ``template``, before each value's name.
 
     With the template ``volume {}``, the ``size_mib`` of the volume ``cache`` is called ``volume cache size_mib``.
     """

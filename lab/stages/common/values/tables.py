@@ -14,8 +14,8 @@ Columns = Sequence[tuple[str, Any]]
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
-A ``bad-if-changed`` value is shown as bad only if it differs from the value of another Kubernetes version, and that
-other value has no highlight.
+``bad-if-changed`` needs a contrast between Kubernetes versions. For example, "refused" is shown as bad only if another
+version has a different value without a highlight, such as "accepted".
 """
 Section = Literal["main", "explanation", "details", "diagnostics"]
 """The part of a report in which a table appears.
@@ -113,7 +113,7 @@ class Entry:
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
-        """Return what the article about the bug gives for this value, or an empty string if the lab agrees."""
+        """Return the figure from the article about the bug if it differs from this entry, or else an empty string."""
         published = self.format_published()
         value = _UNIT.sub("", self.text)
         return "" if published == value else published
