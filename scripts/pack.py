@@ -10,15 +10,16 @@ in results/ itself, and its runs are not listed.
 from __future__ import annotations
 
 import json
-import shutil
+import os
 import sys
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from lab.core.files import write_atomically
 from lab.core.model import LabError, UsageError
 from lab.results import archive, reference
-from lab.results.store import Store
+from lab.results.store import SUMS, Attempt, Store
 
 SHIPPED_RUNS = Path(__file__).parents[1] / "lab/results/shipped_runs.txt"
 RECORDS = "_runs"
@@ -32,14 +33,18 @@ def pack_experiment(folder: Path) -> Path:
         raise UsageError(f"{folder}: name a folder of experiments/ or tests/released/ that has results")
     target = results if is_fixture else results / reference.FOLDER
     # This raises an error for a damaged attempt, before anything is changed.
-    Store(results).attempts(on_damaged_reference=_raise)
-    files = {**archive.read_files(target / archive.NAME), **_read_loose(target)}
+    loose = [attempt for attempt in Store(results).attempts(on_damaged_reference=_raise) if attempt.packed is None]
+    new = [attempt for attempt in loose if not attempt.path.is_relative_to(target)]
+    if uncounted := [attempt.place for attempt in new if not attempt.is_counted]:
+        raise UsageError(f"{folder}: remove these attempts first, because they do not count: {', '.join(uncounted)}")
+    kept = [attempt for attempt in loose if attempt not in new]
+    files = {**archive.read_files(target / archive.NAME), **_read_loose(target, kept)}
     if not is_fixture:
-        files = _replace_attempts(files, _read_loose(results))
+        files = _replace_attempts(files, _read_loose(results, new))
         _add_shipped_runs(_list_runs(files))
     write_atomically(target / archive.NAME, archive.pack(files))
-    for loose in {*_list_loose_folders(target), *_list_loose_folders(results)}:
-        shutil.rmtree(loose)
+    for root in (results, target):
+        _remove_packed(root, files)
     return target / archive.NAME
 
 
@@ -47,20 +52,22 @@ def _raise(error: LabError) -> None:
     raise error
 
 
-def _list_loose_folders(results: Path) -> list[Path]:
-    """Return the folders of the cells and of the run records."""
-    return [path for path in (*results.glob("[!_.]*"), results / RECORDS) if path.is_dir()]
+def _read_loose(results: Path, attempts: Sequence[Attempt]) -> dict[str, bytes]:
+    """Return the files of these attempts, and the records of their runs."""
+    paths = []
+    for attempt in attempts:
+        paths += [attempt.path / name for name in (SUMS, *attempt.files)]
+        paths += (results / RECORDS / attempt.run_id).glob("[!.]*.json")
+    return {path.relative_to(results).as_posix(): path.read_bytes() for path in paths}
 
 
-def _read_loose(results: Path) -> dict[str, bytes]:
-    """Return the files of those folders, without hidden ones such as a cell's .gitignore."""
-    files = {}
-    for folder in _list_loose_folders(results):
-        for path in filter(Path.is_file, folder.rglob("*")):
-            relative = path.relative_to(results)
-            if not any(part.startswith(".") for part in relative.parts):
-                files[relative.as_posix()] = path.read_bytes()
-    return files
+def _remove_packed(results: Path, files: archive.Files) -> None:
+    """Delete the files that the archive has, the .gitignore of their cells, and the folders that are then empty."""
+    ignore_files = {f"{name.partition('/')[0]}/.gitignore" for name in files}
+    for path in filter(Path.is_file, [results / name for name in (*files, *ignore_files)]):
+        path.unlink()
+        with suppress(OSError):
+            os.removedirs(path.parent)
 
 
 def _replace_attempts(packed: archive.Files, new: archive.Files) -> dict[str, bytes]:

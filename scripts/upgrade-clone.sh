@@ -4,6 +4,8 @@
 # Attempts from local nodes stay in their place and become untracked. One that has the name of an attempt that comes
 # with the lab, such as 0001, becomes 0001-own. docs/how-to/upgrade.md runs this from the fetched branch.
 set -e
+# A pull that has stopped at a conflict has already written a part of the release.
+if git rev-parse --quiet --verify MERGE_HEAD >/dev/null; then git merge --abort; fi
 base=$(git merge-base HEAD '@{upstream}')
 set -- '*results/upstream-*' '*results/_reference/*' '*results/_runs/*' \
   '*results/summary.md' '*results/upgrade.md' '*results/*.svg'

@@ -36,7 +36,7 @@ def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
     """Import the attempts of all folders, or none of them."""
     offered = []
     for folder in folders:
-        attempts = _list_all(Store(folder))
+        attempts = _list_all(Store(folder), reader)
         if not attempts:
             raise UsageError(f"--add {folder}: no results found")
         reader.check_offered(folder, attempts)
@@ -46,7 +46,7 @@ def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
                 f"of {reader.experiment.folder}. Name their experiment, as in `lab summary FOLDER --add {folder}`"
             )
         offered += attempts
-    known = _list_all(store)
+    known = _list_all(store, reader)
     offers = plan_import(offered, known, reader.claims)
     new = [offer.attempt for offer in offers if offer.is_new]
     if problems := _list_problems(known, new, reader.experiment):
@@ -71,8 +71,8 @@ def _is_of_other_experiment(attempt: Attempt, reader: Reader) -> bool:
     return measured <= set(list_changes(attempt, experiment))
 
 
-def _list_all(store: Store) -> list[Attempt]:
-    return store.attempts() + store.attempts(quick=True)
+def _list_all(store: Store, reader: Reader) -> list[Attempt]:
+    return store.attempts(on_damaged_reference=reader.report_damaged_reference) + store.attempts(quick=True)
 
 
 def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> list[str]:

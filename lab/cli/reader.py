@@ -113,7 +113,7 @@ class Reader:
 
     def read_attempts(self, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
         """Judge all stored attempts. Only ``migrate`` writes anything."""
-        attempts = store.attempts(on_damaged_reference=self._report_damaged_reference)
+        attempts = store.attempts(on_damaged_reference=self.report_damaged_reference)
         self._report_stray_files(attempts)
         for folder in store.list_remnants():
             self._warn([f"ignoring {folder}: it has none of the files of an attempt"])
@@ -203,7 +203,8 @@ class Reader:
             self._errors.append(describe_input_error(error))
         return self._errors
 
-    def _report_damaged_reference(self, error: ResultsError) -> None:
+    def report_damaged_reference(self, error: ResultsError) -> None:
+        """Warn once about an attempt or an archive of the reference that cannot be read."""
         self._warn([f"ignoring an attempt of the reference: {error}"])
 
     def _report_stray_files(self, attempts: Sequence[Attempt]) -> None:

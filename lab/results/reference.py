@@ -6,6 +6,7 @@ A measurement belongs to the reference if ``shipped_runs.txt`` lists its run ID.
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
@@ -26,13 +27,13 @@ def is_reference(record: JSON) -> bool:
     return record["run"] in read_shipped_runs() or bool(record.get(IMPORTED))
 
 
-def is_damaged_reference(path: Path) -> bool:
+def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
     """Return whether the damaged attempt in the folder ``path`` is one that ships with the lab.
 
     If its ``stamp.json`` is unreadable, the answer is whether the folder is below ``_reference/``.
     """
     try:
-        return is_reference(json.loads((path / "stamp.json").read_bytes()))
+        return is_reference(json.loads(read_stamp()))
     except (OSError, KeyError, TypeError, ValueError):
         return is_in_folder(path)
 

@@ -32,6 +32,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
@@ -236,7 +237,8 @@ class Store:
                 try:
                     attempts.append(self.load(folder, packed.get(folder)))
                 except ResultsError as error:
-                    if not reference.is_damaged_reference(folder):
+                    read_stamp = partial(_read_file, folder, packed.get(folder), "stamp.json")
+                    if not reference.is_damaged_reference(folder, read_stamp):
                         raise
                     on_damaged_reference(error)
         return attempts

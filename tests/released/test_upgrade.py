@@ -182,6 +182,19 @@ def test_the_documented_steps_keep_every_file_of_the_user(clone, use):
 
 
 @pytest.mark.exhaustive
+def test_the_documented_steps_work_after_a_pull_that_stopped_at_a_conflict(clone, capfd):
+    store_full_run(clone)
+    before = select_own(read_with_its_own_release(clone))
+    (clone / "results/summary.md").write_text("# Mine\n")
+    run_shell(f"{COMMIT}; git pull --no-rebase --no-edit || test -f .git/MERGE_HEAD", clone)
+    assert run_shell("git ls-files --unmerged", clone)
+
+    upgrade(clone)
+
+    assert select_own(read_verdicts(clone, capfd)) == before
+
+
+@pytest.mark.exhaustive
 def test_the_documented_steps_neither_discard_nor_commit_a_draft(clone):
     drafts = ("CLAIM.md", "results/notes.md")
     for name in drafts:

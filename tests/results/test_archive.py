@@ -21,6 +21,7 @@ from tests.helpers.stored_files import copy_unpacked
 
 SOURCE = ROOT / "experiments/resize-after-upgrade"
 ARCHIVE = f"results/_reference/{archive.NAME}"
+RUN = "20270101T000000Z-0000"
 NAMES = st.from_regex(r"[a-z0-9][a-z0-9.=@+é-]{0,60}", fullmatch=True)
 FILES = st.dictionaries(st.lists(NAMES, min_size=1, max_size=5).map("/".join), st.binary(max_size=600), max_size=4)
 
@@ -100,7 +101,7 @@ def test_what_tar_unpacks_is_read_once_and_other_loose_attempts_are_read_too(pac
     store = Store(packed / "results/_reference")
     shipped = store.attempts()
     subprocess.run(["tar", "-xf", archive.NAME], cwd=store.root, check=True, timeout=60)
-    new = store.adopt(shipped[0], "20270101T000000Z-0000")
+    new = store.adopt(shipped[0], RUN)
 
     assert shipped[0].path.is_dir()
     assert sorted(attempt.place for attempt in store.attempts()) == sorted(a.place for a in [*shipped, new])
@@ -116,12 +117,12 @@ def test_a_folder_that_git_leaves_of_an_attempt_that_is_now_packed_is_not_report
 
 def test_a_damaged_archive_of_the_reference_is_named_once_and_hides_no_other_attempt(packed, judge):
     store = Store(packed / "results")
-    store.adopt(replace(store.attempts()[0], is_reference=False), "20270101T000000Z-0000")
+    store.adopt(replace(store.attempts()[0], is_reference=False), RUN)
     (packed / ARCHIVE).write_bytes((packed / ARCHIVE).read_bytes()[:-1])
 
     verdicts, warnings = judge(packed)
 
-    assert {verdict["run"] for verdict in verdicts} == {"20270101T000000Z-0000"}
+    assert {verdict["run"] for verdict in verdicts} == {RUN}
     assert warnings.count("ignoring an attempt of the reference") == 1
     assert "Restore it from Git" in warnings
 
@@ -144,14 +145,14 @@ def test_packing_the_same_files_again_gives_the_shipped_files(loose, pack):
 def test_a_new_measurement_replaces_the_packed_one_and_its_run_is_listed(packed, pack, tmp_path):
     store = Store(packed / "results")
     shipped = store.attempts()
-    new = store.adopt(shipped[0], "20270101T000000Z-0000")
+    new = store.adopt(shipped[0], RUN)
 
     assert pack(packed) == EXIT_OK
 
     assert [attempt.location for attempt in store.attempts()] == [
         f"_reference/{attempt.place}" for attempt in (new, *shipped[1:])
     ]
-    assert (tmp_path / "runs.txt").read_text().endswith("\n20270101T000000Z-0000\n")
+    assert (tmp_path / "runs.txt").read_text().endswith(f"\n{RUN}\n")
 
 
 def test_a_damaged_attempt_or_another_folder_is_not_packed(loose, pack, tmp_path):
@@ -161,3 +162,43 @@ def test_a_damaged_attempt_or_another_folder_is_not_packed(loose, pack, tmp_path
     assert pack(loose) == EXIT_RESULTS
     assert pack(tmp_path) == EXIT_USAGE
     assert read_tree(loose) == before
+
+
+def test_an_attempt_that_does_not_count_replaces_no_reference(packed, pack):
+    store = Store(packed / "results")
+    store.adopt(replace(store.attempts()[0], exclusion_reasons=("CLAIM.md was not committed",)), RUN)
+    before = read_tree(packed)
+
+    assert pack(packed) == EXIT_USAGE
+    assert read_tree(packed) == before
+
+
+def test_other_files_among_the_results_are_neither_packed_nor_deleted(loose, pack):
+    attempt = Store(loose / "results").attempts()[0]
+    others = [loose / "results/plots/cpu.png", loose / "results/backup/a/b/c/stamp.json", attempt.path / "notes.md"]
+    for path in others:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
+
+    assert pack(loose) == EXIT_OK
+
+    assert archive.read_files(loose / ARCHIVE) == archive.read_files(SOURCE / ARCHIVE)
+    assert all(path.exists() for path in others)
+
+
+def test_a_damaged_attempt_of_the_reference_is_no_error_in_a_copy_of_its_archive(packed, tmp_path):
+    files = archive.read_files(packed / ARCHIVE)
+    (plan,) = (name for name in files if name.endswith("raw/plan.json"))
+    (tmp_path / archive.NAME).write_bytes(archive.pack({**files, plan: b"{}"}))
+    errors = []
+
+    assert Store(tmp_path).attempts(on_damaged_reference=errors.append) == []
+    assert ["changed since it was stored: raw/plan.json" in str(error) for error in errors] == [True]
+
+
+def test_add_names_a_damaged_archive(packed, tmp_path, capfd):
+    (packed / ARCHIVE).write_bytes(b"")
+    arguments = [packed, "--results", tmp_path / "other", "--add", packed / "results/_reference"]
+
+    assert main(["summary", *map(str, arguments)]) == EXIT_USAGE
+    assert archive.NAME in capfd.readouterr().err
