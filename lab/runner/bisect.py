@@ -73,7 +73,8 @@ def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
 def count_steps(releases: int) -> int:
     """Return how many releases :func:`search` tests at most, if no verdict is UNKNOWN.
 
-    ``releases`` is the length of the list to search. For example, a list of 9 releases needs at most 5 tests.
+    ``releases`` is the length of the list to search. For example, 9 releases need at most 5 tests: the first release,
+    the last release, and 3 steps of bisection.
     """
     return 2 + (releases - 2).bit_length()
 

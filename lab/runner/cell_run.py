@@ -54,9 +54,8 @@ class CellRun:
     def has_timer_slack(self) -> bool:
         """Whether containerd and the kubelet get timer slack: Linux may delay their timers by 10 ms, to save wake-ups.
 
-        Containers inherit the slack, which could affect the user's programs. Only a User-Mode Linux node gets the
-        slack, and only without ``--real-images``, with ``--keep never``, and if one core is enough for every stage.
-        See :mod:`lab.runner.confinement`.
+        The slack speeds up a User-Mode Linux node. Containers inherit the slack, so it is not set if the node may run
+        the user's own programs (``--real-images`` or ``--keep``).
         """
         experiment = self.lab.experiment
         if not self.confinement.is_suitable or experiment.node.real_images or self.plan.keep != "never":

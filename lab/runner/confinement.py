@@ -6,10 +6,8 @@ does not preempt the other process, which is about to sleep anyway.
 
 Only the virtual machine is pinned. The control plane and the lab keep all their CPUs.
 
-Many of the system calls come from the kubelet, containerd, its shims and runc, because the Go runtime's monitor thread
-sleeps for as little as 20 µs. Timer slack, which allows Linux to delay a timer, makes that thread wake less often.
-Containers inherit the slack, so the lab sets it only if the node runs no program of the user and one core is enough for
-every stage.
+The module also defines timer slack for the kubelet and containerd, which allows Linux to delay their timers. These Go
+programs otherwise wake as often as every 20 µs, and each wake-up costs a system call.
 """
 
 from __future__ import annotations

@@ -44,9 +44,8 @@ def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
     """Divide the cores between at most ``nodes`` nodes, and return one set of CPUs for each node that fits.
 
-    Return an empty tuple if fewer than two nodes fit. A node gets one physical core for each of its ``vcpus``. With
-    ``keeps_spare``, SPARE_FRACTION of the cores stay free: two nodes with two CPUs each then need six cores instead of
-    four.
+    Each node gets ``vcpus`` physical cores. With ``keeps_spare``, a quarter of the cores (rounded up) stay free.
+    Return an empty tuple if fewer than two nodes fit.
     """
     spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
     usable = cores[spare:]

@@ -98,11 +98,8 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab, on_failure: On
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
     """Run `lab run` with ``args`` on a Dask worker. ``experiment`` is the experiment's folder as a tar.gz archive.
 
-    Return a pair: the results folder as a tar.gz archive, and an error text. The text is empty unless `lab run` failed
-    to clean up, for example to delete its node. In that case, the text is the end of the command's log.
-
-    Each machine runs one task at a time. If a machine cannot build the node image, the run's later tasks on that
-    machine fail at once.
+    Return a pair. The first item is the results folder as a tar.gz archive. The second item is the end of the log if
+    `lab run` failed to clean up (for example, to delete its node), and otherwise an empty string.
     """
     failed_build = Path(tempfile.gettempdir()) / "lab-cell.failed-build.json"
     # The archive's header has the time at which its run packed it. Workers of earlier releases take no third argument.

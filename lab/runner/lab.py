@@ -91,8 +91,8 @@ class Lab:
     def _describe_setup(self) -> dict[str, str]:
         """Return the kernel build that a new node would have, and whether the node would run kube-proxy and CoreDNS.
 
-        An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``. This assumes that the binaries
-        of kube-proxy and CoreDNS can be obtained.
+        An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``, where ``services`` stands for
+        kube-proxy and CoreDNS. The method does not check that their binaries can be obtained.
         """
         missing = self.provider.list_missing_features()
         return node_setup.describe(

@@ -166,8 +166,8 @@ def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
 def _detect_hangs(explain_hang: Callable[[], str]) -> Iterator[Check]:
     """Yield a function that checks for a hung program, and raise NodeFault after the block if one was ever seen.
 
-    A pod that hangs looks Ready, with constant memory. One check at the end would not be enough, because a probe or a
-    step may have ended the container by then.
+    A single check at the end of the stage could miss a hang. By then, the hung container may have been killed, for
+    example because its liveness probe failed.
     """
     causes: list[str] = []
 

@@ -17,8 +17,8 @@ from lab.nodes.local import processes
 THRESHOLD_S = 5.0
 """The shortest delay, in seconds, that counts as a pause of the lab or its node.
 
-A busy machine causes far shorter delays: at most 0.03 s at a load average of 11 on two cores. The margin allows for
-swapping. Durations that the lab measures by polling are uncertain by a few seconds anyway.
+The value is high so that a machine that is only busy or swapping does not count as paused. A shorter pause does little
+harm, because the durations that the lab measures by polling are uncertain by a few seconds anyway.
 """
 MOST_DRIFT = 0.1
 """The largest fraction by which the monotonic clock is assumed to run fast. Under WSL 2, it gains up to 7 %."""
@@ -84,10 +84,10 @@ class PauseDetector:
             self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
 
     def _measure_elapsed_s(self) -> float:
-        """Return the seconds since the detector was created, by the monotonic or the wall clock, whichever shows less.
+        """Return the seconds since the detector was created, corrected for a monotonic clock that runs fast.
 
-        Taking the lower value corrects a monotonic clock that runs fast. If the wall clock lags by more than
-        MOST_DRIFT, it must have been set back, and only the monotonic clock is used.
+        If the wall clock shows up to 10 % less elapsed time than the monotonic clock, the wall clock is trusted. A
+        larger difference is taken to mean that the wall clock was set back.
         """
         monotonic_s = time.monotonic() - self._start_s
         wall_s = time.time() - self._start_wall_s

@@ -30,8 +30,8 @@ def build_missing(
 ) -> None:
     """Build the Kubernetes binaries, node image and kernel that a run needs, unless cached or downloadable.
 
-    If the build of the image or the kernel fails twice, NodeBuildError ends the run. Otherwise the lab would repeat the
-    failing build for every Kubernetes version.
+    Raise NodeBuildError if the build of the image or the kernel fails twice. That error ends the run, so that the
+    failing build is not repeated for every Kubernetes version.
     """
     needed = dict(provider.builds())
     for cell in cells:

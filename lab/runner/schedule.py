@@ -46,8 +46,8 @@ def list_reusable(standings: Sequence[Standing]) -> list[Reading]:
 def find_current(plan: Plan, lab: Lab) -> list[Reading]:
     """Return the stored measurements that are current (up to date), so that a command can reuse them.
 
-    The results that ship with the lab are included. A measurement is not current if the lab's method has changed since
-    it was taken. In a comparison of versions, that change could be mistaken for a change in Kubernetes.
+    The results that ship with the lab count too. Measurements that the lab took with an earlier method are left out,
+    because a difference in method could be mistaken for a difference between Kubernetes versions.
     """
     standings = assess_plan(plan, lab, with_reference=True)
     return list_reusable([standing for standing in standings if standing.state is State.CURRENT])
