@@ -42,8 +42,7 @@ Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's P
 COPIES = 14
 """The first revision of the lab that copies objects, such as ConfigMaps, out of ``kube-*`` namespaces.
 
-The lab runs the pods of such a namespace in another namespace, so they need the copies there. From this revision on,
-the digest of a copied object also covers the namespaces of its copies.
+The lab runs a pod from ``kube-system``, for example, in another namespace, and the pod needs its ConfigMap there.
 """
 
 
@@ -111,10 +110,10 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return the stamp (input hashes) of a stored measurement, adding an entry that old cpu measurements lack.
+    """Return the stamp (input hashes) of a stored measurement, with an entry added if an old cpu stage omitted it.
 
-    The entry, ``neighbour's busy``, means that the user has set the number of busy processes in the pod that competes
-    for CPU. The entry is added only if ``current``, which holds today's inputs, has it.
+    The entry says that the user chose the load of the neighbour, the pod that competes for CPU. It is copied from
+    ``current`` (today's inputs) if it is there.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
@@ -160,10 +159,10 @@ def has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:
 
 
 def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
-    """Return the settings that an old measurement did not record, as far as its raw output reveals them.
+    """Return the settings from cases.toml that an old measurement did not record, as far as they can be worked out.
 
-    For the cpu stage, ``stages/cpu.compare`` names the pods that were compared. For the steps stage, a key such as
-    ``cases/web.static`` says whether a pod was a static pod. For other stages, the dict is empty.
+    Only two settings can be recovered: which pods the cpu stage compared, and which pods the steps stage ran as static
+    pods.
     """
     if attempt.stage == "cpu":
         compare = recorded.read_json(attempt, "raw/plan.json").get("compare")

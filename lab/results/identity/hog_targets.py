@@ -15,13 +15,11 @@ HOG_OUTPUT = "hog.jsonl"
 
 
 def had_higher_target(attempt: Attempt) -> bool:
-    """Return whether a stored eviction measurement left too much memory available, because its target was too high.
+    """Return whether a stored eviction measurement had too high a target for the node's available memory.
 
-    The lab's memory hog allocates memory until the node's MemAvailable falls to the target, so a higher target means
-    less pressure. The answer is True in two cases:
-
-    * MemAvailable fell below the eviction threshold, but the kubelet's ``memory.available`` did not.
-    * Given the recorded memory figures, the lab would now choose a lower target, or would find no safe target.
+    The lab allocates memory until the node's MemAvailable falls to the target, so a higher target means less pressure.
+    The target was too high if the kubelet saw no shortage although MemAvailable was below the eviction threshold. It
+    also counts as too high if the lab would now choose a clearly lower target, or would find no safe one.
     """
     for name in attempt.files:
         # The stage's parser reports output that is cut or damaged.

@@ -26,9 +26,8 @@ ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
     """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
 
-    ``kernel_release`` is empty unless the kernel is the lab's own. ``kernel_lacks`` names the features that the kernel
-    lacks, and is appended to the release as ``without FEATURE, ...``. Older kernel builds have no hash in their release
-    string, so only the missing features tell them apart.
+    ``kernel_release`` is empty unless the kernel is the lab's own. The features in ``kernel_lacks`` are part of the
+    setup because older builds of that kernel differ in their features but have the same release string.
     """
     setup = {}
     if kernel_release and kernel_lacks:

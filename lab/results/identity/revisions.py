@@ -161,9 +161,9 @@ def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return False only if the experiment's source files in ``manifests/`` are known to differ from those measured.
+    """Return whether the files in the experiment's ``manifests/`` may be unchanged since a stored measurement.
 
-    A measurement that recorded no digest of that folder therefore gives True.
+    If the measurement recorded no digest of that folder, a change cannot be detected and the answer is True.
     """
     return attempt.extra.get(SOURCES) in (None, experiment.source_digest)
 
@@ -262,9 +262,8 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether a step may have kept waiting for ``pod NAME Running`` although the pod was already Running.
 
-    Old revisions of the lab also waited for the pod to be Ready. With the lab's busybox image, a Running pod is unready
-    only after a container has terminated, so this function looks for terminations. For an experiment with real images,
-    the answer is always False.
+    Earlier releases of the lab also waited for the pod to be Ready. With the lab's busybox image, that made a
+    difference only if one of the pod's containers had terminated.
     """
     if experiment.node.real_images:
         return False

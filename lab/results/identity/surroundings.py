@@ -78,8 +78,8 @@ def had_policy_on_helper(attempt: Attempt, experiment: Experiment) -> bool:
 def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether the user's LimitRange or ResourceQuota may have interfered with the lab's own pods.
 
-    Old measurements ran the lab's pods ``probe`` and ``neighbour`` in the user's namespace. The answer is True if a
-    LimitRange gave defaults to one of these pods, or if a ResourceQuota was exceeded in such a measurement.
+    Earlier releases of the lab ran its pods ``probe`` and ``neighbour`` in the user's namespace. There, these pods
+    could get defaults from a LimitRange, or use up part of a quota.
     """
     if not _list_exposed(attempt):
         return False

@@ -48,8 +48,8 @@ Scalar: TypeAlias = float | int | str | None
 Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
 """The names that CLAIM.md may use for a stage's values. `lab plan` checks them before anything is measured.
 
-For example, ``{"peak_mib": None}`` allows the attribute ``peak_mib``. Each key maps to the Shape of that attribute's
-value, where None means that nothing inside the value is checked.
+For example, ``{"peak_mib": None}`` allows the attribute ``peak_mib``. None means that there are no further names to
+check inside that value.
 """
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
@@ -96,8 +96,8 @@ class PodNames:
 class RecordShape(dict[str, "Shape"]):
     """The names of the values that a :class:`Record` declares, so that `lab plan` can find misspelt names in CLAIM.md.
 
-    For example, ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. None means that the value has no parts to
-    check. ``extras`` holds the names that a loop over ``pods['web']`` would skip.
+    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``. ``extras`` marks the names that come from
+    ``Record.extras``.
     """
 
     def __init__(self) -> None:
@@ -142,12 +142,11 @@ NOT_COMPARED = Rule(is_compared=False)
 class Value:
     """One measured value, as a row of `lab export`, `lab diff` or a table. ``value`` is None if it is missing.
 
-    ``pod`` is empty for the node, and ``source`` is the file and line of the raw output. ``is_withheld`` means that the
-    value is left out as unreliable, for example because the node was short of CPU time.
-
-    ``quantity`` is the full name, such as ``start: container app cpu.weight``. It consists of the ``step`` (``start``),
-    the ``owner`` (``container app``) and the ``label`` (``cpu.weight``). ``subject`` is the same name for any step and
-    any container: ``cpu.weight (container)``.
+    * ``pod``: empty for a value of the node
+    * ``quantity``: the full name, in the form ``step: owner label``, such as ``start: container app cpu.weight``
+    * ``subject``: the name without the particular step and container, such as ``cpu.weight (container)``
+    * ``source``: the file and line of the raw output
+    * ``is_withheld``: the value is left out as unreliable, for example because the node was short of CPU time
     """
 
     pod: str
@@ -224,11 +223,11 @@ class Declaration(ABC, Generic[T]):
 class Record(Generic[T]):
     """Declares the values that a stage measures for each pod, each container or a similar item.
 
-    A claim in CLAIM.md can read any of the values by name, as in ``pods['web'].peak_mib``. It can also use the whole
-    item, as in ``pods['web'] == pods['db']``, and then sees only the values in ``listed``. Add new values to
-    ``extras``, so that such a comparison keeps its result.
+    A claim in CLAIM.md can read the values in both ``listed`` and ``extras`` by name, as in ``pods['web'].peak_mib``.
+    A comparison such as ``pods['web'] == pods['db']`` uses only ``listed``. Add new values to ``extras``, so that
+    existing claims keep their results.
 
-    ``locate(parent_place, key, item)`` returns the :class:`Place` (pod, step and title) of the item's rows in reports.
+    ``locate`` labels the item's rows in reports, for example with the pod's name; see :func:`locate_pod`.
     """
 
     listed: Sequence[Declaration[T]]
@@ -307,11 +306,10 @@ class Record(Generic[T]):
 class Field(Declaration[T]):
     """Declares one measured value, such as a pod's ``peak_mib``.
 
-    A claim in CLAIM.md reads the value as ``name``. If ``name`` is empty, only reports and exports have the value.
+    ``name`` is what a claim in CLAIM.md calls the value. Without a name, only reports and exports have the value.
 
-    ``read`` takes the parsed object and returns the value, or None if the value is missing. A list is exported as one
-    text, and a mapping as a row per key. ``source`` returns the value's ``file:line`` in the raw output. ``source`` is
-    not used for :class:`Sourced` values, which carry their own file and line.
+    ``read`` and ``source`` are functions of the measured item, such as the pod. ``read`` returns the value, or None if
+    it is missing. ``source`` returns the value's ``file:line`` in the raw output.
     """
 
     name: str
@@ -496,13 +494,12 @@ class Nested(Declaration[T]):
 
 @dataclass(frozen=True)
 class Collection(Declaration[T]):
-    """Declares the same values for each of several objects, such as all pods by name.
+    """Declares the same values for each member of a group, such as each pod of a stage.
 
-    ``select`` returns the objects by key, and ``kind`` says what the keys name, such as ``pod``. A claim in CLAIM.md
-    reads the collection as ``name``, as in ``pods['web']``. If ``kind`` is empty, the claim gets a list. If ``name`` is
-    empty, only reports and exports have the values.
+    For example, with the ``name`` "pods" and the ``kind`` "pod", a claim in CLAIM.md can read ``pods['web'].peak_mib``.
+    ``select`` then returns the pods by name, and ``record`` declares the values of one pod.
 
-    ``unlisted`` has further members. A claim can read such a member by key, but does not get it when iterating.
+    ``unlisted`` is for members that a claim can look up but that a loop skips, such as pods that no longer exist.
     """
 
     name: str

@@ -14,8 +14,8 @@ Columns = Sequence[tuple[str, Any]]
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
-``bad-if-changed`` needs a contrast between Kubernetes versions. For example, "refused" is shown as bad only if another
-version has a different value without a highlight, such as "accepted".
+``bad-if-changed`` marks a value as bad only if another Kubernetes version has a different, unhighlighted value. For
+example, "refused" is bad next to "accepted", but not if every version has "refused".
 """
 Section = Literal["main", "explanation", "details", "diagnostics"]
 """The part of a report in which a table appears.
@@ -64,11 +64,13 @@ class TableSubject:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One formatted value of a table. ``column`` is empty if the table has a single value per row and version.
+    """One formatted value of a table.
 
-    ``is_default`` marks an uninteresting value, such as a ``memory.min`` of 0. Reports omit a row or column that has
-    only such values. If the stage sets ``subject``, a report looks up the value in the article about the bug, and puts
-    the article's figures into ``published``.
+    * ``column``: empty if the table has a single value per row and Kubernetes version
+    * ``is_default``: the value is uninteresting, such as a ``memory.min`` of 0; rows and columns with only such values
+      are omitted
+    * ``subject``: identifies the value, so that a report can look it up in the article about the bug
+    * ``published``: the figures that the report found in that article
     """
 
     row: tuple[str, ...]
