@@ -1,12 +1,13 @@
 """Choose which attempt (stored measurement of a stage) a report shows, if the user has measured a stage repeatedly.
 
-Attempts that match the experiment's current files are preferred. The next criterion is that all Kubernetes versions in
-a table were measured with the same flags. Only then does the newest attempt win.
+The criteria, from most to least important, are:
 
-For example, a user has measured ``cpu`` with three repetitions on two versions. If the user measures one version again
-with ``--reps 1``, the table keeps the older attempts, because both have three repetitions. If the user instead edits a
-pod and measures one version again, the versions have different inputs. The summary then refuses to mix them until the
-edit is undone or the other version is measured again too.
+1. The attempt matches the experiment's current files.
+2. All Kubernetes versions in the table were measured with the same flags.
+3. The attempt is the newest.
+
+For example, a user measures ``cpu`` on two versions with ``--reps 3``, and then one version again with ``--reps 1``.
+By the second criterion, the table keeps both attempts with ``--reps 3``.
 """
 
 from __future__ import annotations
@@ -68,11 +69,11 @@ class Candidate(Generic[Stored]):
 def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
     """Pick the stored measurement to show in each column of a stage's table.
 
-    Return a pair: the picked measurements, and True if they cannot share a table because an input differs, such as a
-    manifest.
-
     ``cells`` has one list of candidates for each column (a Kubernetes version with feature gates), sorted by
     :func:`rank`. A column is skipped if the user has not measured it.
+
+    Return the picked measurements and a boolean. The boolean is True if the measurements have different inputs, such as
+    an edited manifest, so that reports must refuse the table.
     """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
     fitting = [list_samples(ranked) for ranked in cells]
@@ -87,11 +88,10 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
     """Return the measurements that compete for one table column: the user's newest for each choice of flags.
 
-    For example, after two runs with ``--reps 3`` and one with ``--reps 1``, the earlier of the two is left out. The
-    flags that count are ``--reps`` and ``--order``.
+    For example, if the user ran ``--reps 3`` on Monday and Tuesday and ``--reps 1`` on Wednesday, the measurements from
+    Tuesday and Wednesday compete. All returned measurements used the same experiment files, if possible today's.
 
-    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. All returned measurements used
-    the same experiment files: the current files if possible, and otherwise the files of the newest measurement.
+    ``ranked`` has the measurements of one stage and Kubernetes version, newest first.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)

@@ -132,10 +132,10 @@ class ResultGrid(Generic[Stored]):
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """A Standing (a state such as CURRENT or MISSING) for each combination of stage, version and node type.
+        """The state, such as MISSING, of each stage on each Kubernetes version and node type that the user has run.
 
-        Only the Kubernetes versions and node types that the user has run are included. A stage needs just one result
-        for each version, on any node type. If that result is lacking, ``needs_run`` is set for only one node type.
+        If ``cpu`` on v1.37.1 is missing both locally and on a droplet, for example, only one of the two Standings has
+        ``needs_run`` set. One result for each stage and Kubernetes version is enough, whatever the node type.
         """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
@@ -271,13 +271,10 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the inputs, such as ``manifest/web``, whose differences keep a shipped measurement out of the reports.
+    """Return the inputs, such as ``manifest/web``, that make a shipped result incomparable with the other results.
 
-    The lab ships with results, which stop being comparable when the user edits a manifest. ``reference`` is such a
-    result, and ``winners`` are the measurements already chosen for the reports.
-
-    ``reference`` is compared with each winner of the same stage and node type. If the user measured any of the winners,
-    ``reference`` is also compared with the experiment's current files.
+    ``reference`` is a result that ships with the lab, and ``winners`` are the results already chosen for the reports.
+    If any input is returned, for example because the user has edited a manifest, the reports leave ``reference`` out.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

@@ -29,11 +29,10 @@ class Offer:
 def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
     """Decide which measurements from another results folder to import, and return an Offer for each of ``attempts``.
 
-    ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement, or
-    if the offered copy is valid and the local copy is not.
+    ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement.
 
-    To be valid, a measurement must have started after its claims in the local CLAIM.md were written, and that file must
-    be committed.
+    A measurement is also imported again if only the offered copy is valid. For example, the local copy may have been
+    stored as invalid because CLAIM.md was not committed at the time.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}

@@ -1,12 +1,11 @@
 """Work out which claims in CLAIM.md existed when a measurement started, if the measurement did not record that.
 
-A claim counts as a prediction only if it was written before the measurement. Storage formats 1 and 2 did not record the
-claims, and a stored measurement is never changed. The digests of the claims therefore go into a ``claims.json`` next to
-the measurement's folder. That file has one entry for each measurement, keyed by the hash of its SHA256SUMS.
+A claim counts as a prediction only if it was written before the measurement, but storage formats 1 and 2 did not record
+the claims. The lab therefore looks for evidence, for example in the Git history of CLAIM.md. Without evidence, the lab
+assumes the oldest known claims.
 
-An entry normally lists the claims that provably existed, according to the measurement's ``verdict.json`` or the Git
-history. Without such evidence, the entry lists the oldest known claims and has ``"assumed": true``, until evidence
-appears. If you delete an entry, the lab computes it again.
+A stored measurement is never changed, so the answer goes into a ``claims.json`` next to the measurement's folder. If
+you delete that file, the lab works out the answer again.
 """
 
 from __future__ import annotations
@@ -101,10 +100,9 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
-    """Write ``prior``, the claims that CLAIM.md had when a measurement started, to ``claims.json``.
+    """Write ``prior``, the claims that CLAIM.md had when a measurement started, to ``claims.json`` beside its folder.
 
-    That file is next to the measurement's folder. Nothing is written if the measurement recorded the claims itself, if
-    ``prior`` is ``_UNDETERMINED``, or if the measurement is in ``_reference/`` or in an archive.
+    Only storage formats 1 and 2 need that file, because later measurements record the claims themselves.
     """
     if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return

@@ -1,29 +1,11 @@
-"""Read an old attempt (one stored measurement of a stage) by the rules of its time, so that its verdicts do not change.
+"""Parse a measurement from an earlier release of the lab by that release's rules, so that its verdicts do not change.
 
-Parsers see only raw output. Each :class:`OldRule` that applies is therefore added to the raw output as an extra key.
+For example, releases before 0.8.0 counted an eviction as a restart in the ``steps`` stage, and their measurements are
+still parsed that way. :class:`OldRule` lists all such rules. If today's rule would give another verdict,
+:mod:`lab.results.reading` can add a warning.
 
-Where today's rule would give another verdict, :mod:`lab.results.reading` can add a warning. The old rules, by release
-of the lab, are:
-
-* Up to 0.4.0, a ``log_tail`` of exactly 50 lines counts as the whole log. In later releases before 0.8.0, such a tail
-  counts as truncated. From 0.8.0 on, an attempt records whether lines were dropped.
-* Up to 0.4.0, a Secret's value was stored as a plain ``***``. Asterisks count as text only if the unchanged manifests
-  show that the experiment had no Secret.
-* Before 0.8.0, ``restarts`` in the steps stage was the ``restartCount``, which counts an eviction as a restart.
-* Before 0.9.0, the steps stage saw the pods only at the end of each step. It therefore missed brief states, and a
-  container that never started has 0 restarts.
-
-Other differences need no rule here, because the attempt simply lacks the data:
-
-* Before 0.8.0, there are no load samples, so the node counts as not starved of CPU. If an attempt of 0.8.0 has no
-  samples for a period, the values that CPU starvation could have affected are UNKNOWN.
-* A cpu attempt from before 0.9.0 keeps its verdicts. A verdict gets a warning if today's rule for CPU steal time would
-  make it UNKNOWN.
-* If an attempt does not record which containers a substitution changed, some warnings cover the whole pod.
-* If an attempt does not record the order of its pods, reordering them is not noticed as a change.
-
-:mod:`lab.results.identity.revisions` decides which old attempts get a table of their own, and
-:mod:`lab.results.migration` works out which claims in CLAIM.md existed before an attempt of storage format 1 or 2.
+Data that an earlier release did not record needs no rule. For example, a measurement from before 0.8.0 has no samples
+of the node's load, so the node counts as not starved of CPU.
 """
 
 from __future__ import annotations
@@ -50,10 +32,12 @@ _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
-    """Return a stored measurement's raw files by name, plus markers that say by which old rules to parse them.
+    """Return a stored measurement's raw files by name, plus an empty entry for each old parsing rule that applies.
 
-    A measurement from an earlier release of the lab must be parsed as that release parsed it. Each marker is an OldRule
-    key, such as ``whole-tails``, with an empty text. ``folder`` is the experiment's folder.
+    A measurement from an earlier release of the lab must be parsed as that release parsed it. Parsers see only the raw
+    files, so each rule is passed as an extra entry, such as ``"whole-tails": ""``.
+
+    ``folder`` is the experiment's folder.
     """
     raw = attempt.raw()
     rules = []

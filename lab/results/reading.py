@@ -31,8 +31,8 @@ class _Caveat:
     """A warning for a verdict that would be different if the measurement were parsed by the lab's current rules.
 
     For example, earlier releases of the lab counted an eviction as a restart, and their measurements are still parsed
-    by that ``rule``. If CLAIM.md mentions ``name`` (here ``restarts``), its claims are judged both with and without the
-    rule. The warning is added if the two judgements differ in ``aspect``, such as the verdict.
+    by that ``rule``. A claim in CLAIM.md about ``restarts`` is therefore judged twice, with and without the rule, and
+    gets the warning if the outcomes differ.
     """
 
     rule: OldRule

@@ -11,11 +11,10 @@
     results/_reference/attempts.tar.xz   the same paths in one file, see :mod:`lab.results.archive`
 
 A cell is a Kubernetes version with its feature gates, such as ``upstream-v1.37.1``. The token is random, so no two
-people write the same path. Attempt folders from releases up to 0.8.0 have no token.
+people write the same path. Attempt folders from lab 0.8.0 or earlier have no token.
 
-Only raw output is stored; values and verdicts are computed on every read. An attempt consists of the files listed in
-``SHA256SUMS``. Storage format 1 also has ``observation.json`` and ``verdict.json``. Format 3 records the digests of the
-claims in CLAIM.md.
+An attempt consists of the files listed in ``SHA256SUMS``. Values and verdicts are computed from the raw output on every
+read.
 """
 
 from __future__ import annotations
@@ -60,9 +59,6 @@ _GITIGNORE = """\
 !/*/[0-9]*/raw/[A-Za-z0-9]*
 """
 """The ``.gitignore`` for a folder such as ``results/upstream-v1.37.1``, which makes Git include all result files.
-
-Git does not read the file if that folder, or one above it, is ignored. The patterns do not match names that start with
-a dot, such as ``raw/.DS_Store`` or the folder of an unfinished measurement.
 
 Do not edit the text: two people who add the same file with different content get a merge conflict.
 """

@@ -117,11 +117,8 @@ class StageTable:
 class Group:
     """The result tables that a report shows together: one for each stage, all from the same node type (``facts``).
 
-    A group has either the user's results or results that ship with the lab, never both.
-
-    Results of one stage do not always fit in one table, for example if two releases of the lab measured them
-    differently. The preferred tables then form the main group, and the other tables form extra groups. An extra group
-    refers to the main group's tables through ``main_tables``, which is empty in the main group.
+    A stage can need a second table, for example if two releases of the lab measured it differently. The second table
+    then goes into an extra group. In an extra group, ``main_tables`` holds the tables of the first, main group.
     """
 
     facts: Mapping[str, str]
@@ -257,10 +254,10 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Combine the result tables of one origin (node type, and user or shipped results) into groups for a report.
+    """Divide the result tables of one node type into groups, so that each group has at most one table for each stage.
 
-    Each item of ``stages`` lists the tables of one stage, with the preferred table first. The main group takes the
-    first table of every stage. The next group takes the second table of every stage that has one, and so on.
+    ``stages`` has one list of tables for each stage. For example, ``[[class_new], [cpu_new, cpu_old]]`` gives a main
+    group with ``class_new`` and ``cpu_new``, and an extra group with ``cpu_old``.
     """
     groups: list[Group] = []
     for tables in zip_longest(*stages):
