@@ -113,7 +113,7 @@ class Stage(StagePods, Generic[ObservationT]):
     settings: Callable[[Experiment], dict[str, Any]] | None = None
     """Returns the settings of cases.toml that change the measurement without changing a manifest.
 
-    The settings are stored with each result. If this is None, the ordered list of the stage's pods is stored instead.
+    The settings are stored with each result. Without this function, the lab stores the list of the stage's pods.
     """
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     """Returns the stage's ``ctx.params``, such as ``{"reps": 3}``, for the given command-line flags."""
@@ -128,9 +128,9 @@ class Stage(StagePods, Generic[ObservationT]):
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
     """Returns further notes, such as the formula used. They appear in the summary, but not at the end of a run."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
-    """Replaces ``tables`` for a stage that has too many values to show them all.
+    """Returns tables of the values that CLAIM.md mentions. It replaces ``tables`` if a stage has too many values.
 
-    The third argument has the words used in the stage's claims in CLAIM.md, such as ``oom_score_adj``.
+    The third argument is the set of words in the stage's claims, such as ``oom_score_adj``.
     """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     """Draws the stage's chart. Without it, the chart shows the first table."""
@@ -163,9 +163,10 @@ class Stage(StagePods, Generic[ObservationT]):
     needs_connection: bool = False
     """Whether the stage needs an unbroken connection to the node. If so, an SSH outage invalidates the measurement."""
     checkpoint: str = ""
-    """The name of a raw output file. Once the stage has saved this file, an interrupted measurement is worth keeping.
+    """The name of the raw output file after which an interrupted measurement is worth keeping.
 
-    Ctrl-C or a node fault normally discards the measurement. After the checkpoint, it is stored as failed instead.
+    Ctrl-C or a node fault normally discards a measurement. If the stage has already saved this file, the lab keeps the
+    measurement and marks it as failed.
     """
     is_final: Callable[[ObservationT], bool] = lambda observation: False
     """Returns whether an incomplete measurement is final, because measuring again would not fill its gaps.
@@ -199,10 +200,9 @@ class Stage(StagePods, Generic[ObservationT]):
         return Stamp(inputs=inputs | self.hash_inputs(experiment))
 
     def hash_inputs(self, experiment: Experiment) -> dict[str, Any]:
-        """Return the manifest hashes and the settings that the stage takes from the experiment's files.
+        """Return the hashes of the stage's manifests, together with the stage's settings from cases.toml.
 
-        For example, ``manifest/web`` maps to the SHA-256 of that manifest, and ``stages/class.pods`` to a list of pod
-        names. These entries become part of the stamp, which identifies the inputs of a measurement.
+        Both are stored with each result, so that reports do not mix results from before and after an edit.
         """
         if self not in experiment.stage_inputs:
             experiment.stage_inputs[self] = self._hash_loaded_files(experiment)
@@ -227,10 +227,9 @@ class Stage(StagePods, Generic[ObservationT]):
         return inputs
 
     def list_settings(self, experiment: Experiment) -> dict[str, Any]:
-        """Return the settings of cases.toml that are stored with a result, under keys such as ``stages/class.pods``.
+        """Return the stage's settings from cases.toml, such as the ordered list of its pods.
 
-        The settings say which objects and pods the stage uses, and in which order. The hashes of the manifests do not
-        show that.
+        The settings are stored with each result, because they can change a measurement without changing any manifest.
         """
         objects = {f"stages/{self.name}.objects": list(experiment.select_objects(self.name))}
         if self.settings:

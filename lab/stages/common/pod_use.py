@@ -18,18 +18,18 @@ from lab.experiment.substitution.decisions import Decision
 class Addition:
     """Something that the lab adds to an experiment and that affects measured values, such as the lab's default quota.
 
-    A claim in CLAIM.md that reads an affected value gets a warning. ``decision`` names the affected values, ``pods``
-    the affected pods and ``steps`` the affected steps. ``steps`` is None if every step is affected.
+    A claim in CLAIM.md that reads an affected value gets a warning. ``decision.values`` names the affected values.
+    ``pods`` and ``steps`` say where they are affected, and ``steps=None`` means in every step of the experiment.
     """
 
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
     evictions: int = 0
-    """The number of evictions that the lab causes on purpose by filling the node's memory, or 0 if it causes none.
+    """How many pods are evicted because the lab fills the node's memory on purpose.
 
-    A claim in CLAIM.md about evicted pods normally gets a warning that the lab caused the evictions. If the lab causes
-    two evictions and the claim lists two or more pods, the claim tests only their order and gets no warning.
+    A claim in CLAIM.md that lists all these pods tests only the eviction order, which is the kubelet's choice. Such a
+    claim gets no warning that the lab caused the evictions.
     """
 
 
@@ -74,11 +74,10 @@ class PodUse:
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns the names by which CLAIM.md refers to the measured pods. The default is ``Stage.pods``."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns how a claim in CLAIM.md must spell a pod name to find the pod in a list of measured values.
+    """Returns the spelling that a claim in CLAIM.md must use for a pod in a list, such as the eviction ranking.
 
-    For example, the eviction stage's list ``ranked`` comes from the kubelet's log, where the pod ``dns`` in kube-system
-    appears as ``kube-system/dns``. The arguments are the experiment, the pod name in the claim, and the list's name. If
-    the function returns None, the pod name is checked against ``name_pods`` instead.
+    For example, the kubelet's ranking spells the pod ``dns`` as ``kube-system/dns``. The arguments are the experiment,
+    the name as the claim has it, and the list's name. None means that the list has no special spelling.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""

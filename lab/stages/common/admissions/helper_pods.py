@@ -1,10 +1,9 @@
 """Keep the user's policies away from the lab's helper pods, such as the pod that competes for CPU in the cpu stage.
 
-If a stage applies a LimitRange or another policy, the stage's helper pods run in kube-system. An admission policy can
-match kube-system too, so the lab adds a match condition that exempts the helper pods.
+To escape LimitRanges and quotas, the helper pods run in kube-system. Admission policies can match kube-system too, so
+the lab adds a match condition that exempts the helper pods.
 
-A PriorityClass with ``globalDefault`` does apply to the helper pods, on purpose. Otherwise the user's pods would get a
-higher priority, and could preempt the helper pods.
+The helper pods do get the user's default PriorityClass. Without that priority, the user's pods could preempt them.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""Choose the namespaces in which a stage creates LimitRanges, quotas and what pods refer to, such as ConfigMaps.
+"""Choose the namespaces in which a stage creates LimitRanges, quotas and other objects, such as ConfigMaps.
 
-The user's manifests may name several namespaces, but a stage runs the pods together in one. Each pod should still get
-only the policies of its original namespace. So a LimitRange from ``shop`` is applied if all the stage's pods come from
-``shop``, and is left out if none does. If only some do, the lab reports a usage error. The rules are in
-:mod:`lab.experiment.reach`.
+The user's manifests may name several namespaces, but a stage runs all its pods in one. Each pod should still get only
+the policies of its original namespace. For example, a LimitRange from the namespace ``shop`` is applied only if all the
+stage's pods come from ``shop``. The rules are in :mod:`lab.experiment.reach`.
 """
 
 from __future__ import annotations
@@ -28,8 +27,7 @@ Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
 """Maps a Kubernetes object, such as a LimitRange, to the namespaces in which a stage creates that object.
 
-``("lab-quota",)`` moves the object, ``("kube-system", "lab")`` copies it, and ``()`` leaves it out. An object that
-needs none of these changes has no entry.
+An empty tuple means that the object is not created. An object that stays where it is has no entry.
 """
 
 
@@ -248,12 +246,10 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return each pod's substitutions (differences from the user's cluster) that concern LimitRanges and quotas.
+    """Return, by pod name, why LimitRanges and quotas may treat a pod differently than in the user's cluster.
 
-    For example, the lab runs only one replica of a Deployment, so a quota counts less than it would in the cluster. If
-    the pod ``db`` is created after such a replica, ``web``, the result includes ``{"db": {ONLY_PODS: ["web"]}}``. The
-    outer key is the affected pod, and the inner key is the substitution. The list names the cause: pods, or kinds of
-    policy such as ``LimitRange``.
+    Each such difference is a *substitution*. For example, the lab runs only one replica of the Deployment ``web``, so a
+    pod that is created later finds more room in the quota. That pod's substitution then names ``web`` as the cause.
     """
     policies = list_policies(stage, experiment)
     if not policies:

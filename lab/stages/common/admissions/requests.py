@@ -16,10 +16,9 @@ NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not
 
 
 def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
-    """Submit a pod to ``namespace`` as a dry run, and return the response if Pod Security rejects the pod.
+    """Submit a pod to ``namespace`` as a dry run. Return the response if Pod Security rejects the pod, or else None.
 
-    Otherwise return None. Other rejections in ``namespace`` mean nothing, because the pod's ServiceAccount and policies
-    exist only in the lab's namespace.
+    Rejections for other reasons are ignored, because ``namespace`` lacks the pod's ServiceAccount and policies.
     """
     spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
     path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"

@@ -143,15 +143,11 @@ class StageContext:
     problems: list[str] = field(default_factory=list)
     """The errors after which the stage continued, such as a pod that did not start. They explain UNKNOWN verdicts."""
     unstartable: set[str] = field(default_factory=set)
-    """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash.
-
-    The eviction stage also adds ``hog``, its pod that fills the node's memory, if filling the memory would be unsafe.
-    """
+    """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The Kubernetes objects, other than pods, that stages have applied on this node and not yet deleted.
+    """The YAML of the Kubernetes objects, except pods, that any stage has applied on this node and not yet deleted.
 
-    A value is a set of YAML manifests. Its key has two parts: the name of the manifest in the experiment, and a comment
-    from ``policies.format_moves`` that gives the target namespaces. All stages on a node share this mapping.
+    Each key is a pair: a manifest's name in the experiment, and a text that says to which namespaces it was moved.
     """
     gate: PodGate = field(default_factory=PodGate)
 

@@ -1,7 +1,7 @@
 """Prevent and detect displacement: unintended memory pressure that evicts a stage's pods or keeps them off the node.
 
-The lab must not record such an eviction as the pods' behaviour. If an experiment's pods write files, however, they can
-cause memory pressure themselves through their page cache. This module then does nothing.
+This module does nothing if the experiment's pods write to disk. Their own page cache may then cause the memory
+pressure, so an eviction can be a real result of the experiment.
 """
 
 from __future__ import annotations

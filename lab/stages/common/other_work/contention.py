@@ -30,10 +30,9 @@ On a node with more CPUs than this, the neighbour by default runs one process pe
 class MachineLoad:
     """The CPU usage on the machine that runs the lab during one period of measurement, in cores.
 
-    ``control_plane_cores`` has the usage by process, with None for a process that exited during the period.
-    ``other_cores`` is the usage of everything but the node and its control plane, and is None for a remote node.
-    ``stolen_cores`` is CPU steal time. ``free_cores`` is the number of cores that the node does not need, or 0 if that
-    number was not stored.
+    ``control_plane_cores`` has the usage of each control plane process, or None for a process that exited.
+    ``other_cores`` is the usage of unrelated programs, or None if the node is remote. ``stolen_cores`` is CPU steal
+    time. ``free_cores`` is the number of cores that the node does not need.
     """
 
     seconds: float

@@ -23,9 +23,10 @@ Listener = Callable[[Sequence[JSON]], None]
 class LoadLog:
     """The samples of CPU load that are taken on the lab's machine and on the node while a stage runs.
 
-    ``snapshots`` are readings of the machine's CPU counters. ``read_node_lines`` returns new output of
-    node-scripts/cpu_waits.py. If the nodes of a run are pinned to CPUs, ``spare_cpus`` are the CPUs that no node has.
-    ``get_own_core`` returns the CPU to which the node is pinned at the moment, if any.
+    ``snapshots`` are readings of the machine's CPU counters. The node's samples come from node-scripts/cpu_waits.py.
+
+    Two arguments matter only if a run pins its nodes to CPUs. ``get_own_core`` returns this node's current CPU, and
+    ``spare_cpus`` are the CPUs to which no node is pinned.
     """
 
     def __init__(
