@@ -89,7 +89,7 @@ def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]
     """Return the measurements that compete for one table column: the user's newest for each choice of flags.
 
     For example, if the user ran ``--reps 3`` on Monday and Tuesday and ``--reps 1`` on Wednesday, the measurements from
-    Tuesday and Wednesday compete. All returned measurements used the same experiment files, if possible today's.
+    Tuesday and Wednesday compete. All of them used the same experiment files, preferably the current ones.
 
     ``ranked`` has the measurements of one stage and Kubernetes version, newest first.
     """
