@@ -36,7 +36,7 @@ With ``fieldValidation=Warn``, a field that the version does not know is dropped
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Return the manifests that the dry-run stage uses, by name, so that they can be hashed.
 
-    An object such as a LimitRange has its own entry. All pods share one entry, ``[stages.dry-run]``, as a JSON list.
+    Each object, such as a LimitRange, has its own entry. The pods are the exception: they all share one entry.
     """
     pods = canonical_json(list(read_pods(experiment).values()))
     objects = experiment.render_stage(STAGE_NAME)
@@ -105,8 +105,7 @@ def parse(raw: Raw) -> Mapping[str, DryRun]:
 def _read_class(record: JSON) -> str:
     """Return the QoS class in a stored response to a dry run, such as ``Burstable``.
 
-    Return an empty string if `lab try` stored the response, because the object may not be a pod. Only such responses
-    have the key ``result``.
+    Return an empty string for a response that `lab try` stored, because the submitted object may not be a pod.
     """
     return "" if "result" in record else str(json.loads(record["stdout"])["status"]["qosClass"])
 

@@ -149,10 +149,10 @@ def _iter_files(
     tone: Tone,
     independent: Sequence[str] = (),
 ) -> Iterator[Entry]:
-    """Yield a table entry for each file of a cgroup. Files that depend on the QoS class are highlighted with ``tone``.
+    """Yield a table entry for each file of a cgroup.
 
-    Files in ``independent`` are never highlighted. ``defaults`` has the values that a report may omit, such as
-    ``{"memory.high": ("max",)}``.
+    ``tone`` highlights the files that depend on the QoS class, except those listed in ``independent``. A report may
+    omit a file that has one of its ``defaults``, such as ``max`` for ``memory.high``.
     """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label

@@ -311,11 +311,10 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Predict which pods will be refused by the quota that the lab adds to the user's own ResourceQuotas.
+    """Predict which pods will be refused by the quota against BestEffort pods that the lab adds to the user's quotas.
 
-    The added quota forbids BestEffort pods, and `lab plan` warns if a claim in CLAIM.md refers to one of them. Only
-    pods that are BestEffort on every Kubernetes version are listed. With a LimitRange, which could change the QoS
-    classes, no prediction is made.
+    `lab plan` warns if a claim in CLAIM.md refers to such a pod. No prediction is made if the experiment has a
+    LimitRange, which could change the pods' QoS classes.
     """
     specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
     is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1
@@ -327,11 +326,10 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
-    """Return the pods whose result was affected by the quota that the lab added to the user's Kubernetes objects.
+    """Return the pods whose admission may have changed because the lab added its quota against BestEffort pods.
 
-    The added quota forbids BestEffort pods, so every pod that it refused is affected. A refused pod also leaves room
-    under a user's limit such as ``pods: 5``. If the refused pods would have exceeded that limit, all pods submitted
-    after the first refusal are affected too. A claim in CLAIM.md about an affected pod gets a warning.
+    These are the pods that the added quota refused. Pods submitted later can be affected too: a refused pod takes up no
+    room in the user's own quota, so a later pod may be admitted in its place.
     """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC

@@ -67,10 +67,10 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 
 
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
-    """Return warnings about pods that the experiment defines but leaves unused.
+    """Return warnings about pods that the experiment defines but that none of ``stages`` uses.
 
-    A pod gets a warning if none of ``stages`` uses it. ``planned`` holds the stages that are about to run. A pod also
-    gets a warning if one of those stages chooses its pods by default and leaves that pod out.
+    Also warn if a stage that is about to run (one of ``planned``) has no list of pods in cases.toml, and its default
+    choice leaves out a pod.
     """
     lines = []
     unused = list(experiment.pods)

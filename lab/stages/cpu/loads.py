@@ -18,10 +18,9 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""The key, among a cpu result's stored inputs, that says that the user chose the neighbour pod's load.
+"""A key in a cpu result's stored inputs. It is present if the user set ``busy`` for the competing pod in cases.toml.
 
-By default, the neighbour runs one busy process per CPU. With ``busy = 2`` in cases.toml, it runs two on any node. The
-manifest can be the same in both cases, so only this key tells them apart.
+The pod's manifest cannot show this, because the user's number of busy processes may equal the default.
 """
 
 

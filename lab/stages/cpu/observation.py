@@ -128,8 +128,8 @@ class ValidWindow:
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
     """Return one valid CPU measurement, or None, for each (repetition, pod) in ``shares.turns``.
 
-    If a pod has several valid measurements in one repetition, the one with the least CPU steal time is selected. Older
-    results, which lack ``max_steal_difference``, use the last one instead.
+    If there are several, the one with the least CPU steal time is selected. For results from earlier versions of the
+    lab, the last one is selected.
     """
     valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:

@@ -37,10 +37,9 @@ from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
 LEAST_NOISE = 0.04
-"""A difference in cores, or in the ratio between pods, that is always small enough to count as noise.
+"""Two CPU figures that differ by no more than this, such as 0.50 and 0.53 cores, always count as equal in reports.
 
-Reports show the values of two Kubernetes versions as one range if they differ only by noise. For larger values,
-``RELATIVE_NOISE`` allows a larger difference.
+If the figures of two Kubernetes versions count as equal, a report shows them as one range.
 """
 WEIGHTS_CAPTION = (
     "The weights while each pod ran next to the neighbour. "

@@ -57,9 +57,9 @@ from lab.stages.cpu.window import (
 TRIES = 3
 """The most tries at measuring a pod in one repetition. A try that fails because this machine is busy does not count."""
 LOWEST_STEAL_LIMIT = 0.2
-"""The limit on the fraction of CPU steal time in a valid measurement on a large node.
+"""The largest fraction of CPU steal time that a valid measurement may have on a node with six or more CPUs.
 
-Small nodes have a higher limit: 0.4 with two CPUs, and 0.25 with four.
+Smaller nodes are allowed more steal time.
 """
 EVEN_STEAL = 0.05
 """A pod is measured again if its median fraction of CPU steal time exceeds another pod's by more than this."""

@@ -1,9 +1,7 @@
-"""Estimate how much CPU the pods would have received without steal time, on any kind of node.
+"""Estimate how much CPU the pods would have received without steal time.
 
-Some kernels count stolen time as CPU usage of the running process, and others do not. A pod that shows 0.51 cores with
-15 % steal time would therefore get either 0.51 or 0.60 cores on an idle machine. A claim in CLAIM.md must hold for both
-figures: `cores > 0.4` passes, but `cores > 0.55` is UNKNOWN. If two pods have the same steal time, it does not affect
-the ratio of their cores.
+Some kernels count stolen time as part of a pod's CPU usage, and others do not. The lab therefore checks each claim in
+CLAIM.md against both the measured usage and the estimate. Different verdicts normally make the claim UNKNOWN.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Choose how far to lower MemAvailable so that the kubelet sees memory pressure, and detect when it saw none.
 
-The hog, the process that fills the node's memory, watches the kernel's MemAvailable. The kubelet watches its own
-figure, ``memory.available``, which counts the kernel's memory and reserves as available, and the active page cache as
-used. MemAvailable does the opposite, so either figure can be the higher one.
+The lab fills the node's memory until the kernel's MemAvailable falls to a target. The kubelet, however, evicts pods
+according to its own figure, ``memory.available``. The two are computed differently, and either can be the higher one.
 """
 
 from __future__ import annotations
@@ -28,9 +27,9 @@ ROOMY_MIB = 200
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""The least by which ``memory.available`` is assumed to rise relative to MemAvailable as the node's memory fills.
+"""A safety margin: as the node's memory fills, the kubelet's ``memory.available`` may fall less than MemAvailable does.
 
-The figure was measured on Debian's kernel, which reported no active page cache.
+The lab allows for a difference of at least this much. The figure was measured on Debian's kernel.
 """
 LAST_SAMPLES = 30
 """How many of hog.py's last memory samples are evaluated. At one per second, they cover three eviction rounds."""

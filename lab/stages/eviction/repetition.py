@@ -207,13 +207,12 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
 def resolve_slow_kills(
     events: Sequence[EvictionEvent], names: Mapping[str, str]
 ) -> tuple[list[EvictionEvent], list[str]]:
-    """Count a slow kill, in which a pod does not stop before the kubelet's timeout, as an eviction.
+    """Count a slow kill, in which a pod stops only after the kubelet's timeout, as an eviction.
 
-    The kubelet logs "pod failed to evict" for a slow kill, although the pod may still stop afterwards. If the log later
-    shows the pod's cleanup, or a ranking without the pod, the ``failed`` event is replaced with an ``evicted`` event.
-    Further attempts to evict that pod are dropped.
+    The kubelet logs "pod failed to evict" when the timeout expires. If the log later shows that the pod is gone, that
+    failure is replaced with an eviction.
 
-    Return the corrected list of events, and the slowly killed pods under their short names from ``names``.
+    Return the corrected events, and the short names of the pods that were killed slowly.
     """
     resolved: list[EvictionEvent] = []
     slow: list[str] = []
@@ -308,10 +307,10 @@ def _list_refused(events: Sequence[EvictionEvent]) -> tuple[str, ...]:
 
 
 def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
-    """Find the ranking rules that fit an eviction order, and return (rule names, reason why they are unknown).
+    """Return the names of the ranking rules that fit an eviction order, such as ``class_tiers``, and an error message.
 
-    Normally the reason is empty, as in ``(("kubelet_source",), "")``. If these pods cannot distinguish the rules, the
-    result is ``(None, reason)``. If ``order`` is None, the result is ``(None, "")``.
+    The names are None if the order is unknown, or if these pods cannot distinguish the rules. Only in the second case
+    is there a message; otherwise it is empty.
     """
     if order is None:
         return None, ""
@@ -491,10 +490,9 @@ def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str
 def _judge_critical_pods(
     rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
 ) -> bool | None:
-    """Return whether the kubelet always ranked critical pods last for eviction. The user's critical pods are ignored.
+    """Return whether the kubelet always ranked critical pods last for eviction, or None if its rankings cannot show it.
 
-    Return None if no other critical pod was ranked. Also return None instead of False if the rankings include a pod
-    that the lab did not create.
+    Critical pods that the user defined are left out of the check.
     """
     ignored = critical.intersection(names)
     remaining = []

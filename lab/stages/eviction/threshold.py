@@ -15,11 +15,7 @@ from lab.rules.quantities import parse_memory_bytes
 
 SIGNAL = "memory.available"
 SHORTAGE_MIB = 200
-"""How far below the eviction threshold the stage normally pushes MemAvailable.
-
-For a threshold under 400 MiB, the distance is half of the threshold instead. The ``crossing`` module increases the
-distance if the kubelet would not see a shortage.
-"""
+"""How far below the eviction threshold the stage normally pushes MemAvailable."""
 LEAST_MIB = 180
 """The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
 LONG_GRACE_S = 240
@@ -66,10 +62,10 @@ class Threshold:
 
 
 def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
-    """Choose whether the stage aims to cross ``evictionHard`` or ``evictionSoft``, and return that threshold.
+    """Return the eviction threshold that the stage aims to cross: ``evictionHard`` or ``evictionSoft``.
 
-    The higher threshold in ``config``, the kubelet configuration, normally wins. A soft threshold with a long grace
-    period (``LONG_GRACE_S`` or more) wins only if the hard threshold is also too low to cross safely.
+    This is normally the higher of the two in ``config``, the kubelet configuration. If the soft threshold has a long
+    grace period, the stage prefers the hard threshold, provided that it can be crossed safely.
     """
     hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
     soft_mib = _read_mib(config, "evictionSoft", capacity_mib)
