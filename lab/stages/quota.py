@@ -311,7 +311,7 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Predict which pods will be refused by the quota against BestEffort pods that the lab adds to the user's quotas.
+    """Predict which pods will be refused because the lab adds its quota against BestEffort pods to the user's quotas.
 
     `lab plan` warns if a claim in CLAIM.md refers to such a pod. No prediction is made if the experiment has a
     LimitRange, which could change the pods' QoS classes.
