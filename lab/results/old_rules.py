@@ -4,8 +4,12 @@ For example, releases before 0.8.0 counted an eviction as a restart in the ``ste
 still parsed that way. :class:`OldRule` lists all such rules. If today's rule would give another verdict,
 :mod:`lab.results.reading` can add a warning.
 
-Data that an earlier release did not record needs no rule. For example, a measurement from before 0.8.0 has no samples
-of the node's load, so the node counts as not starved of CPU.
+Data that an earlier release did not record needs no rule, but limits what the lab can tell:
+
+* Without samples of the node's load (before 0.8.0), the node counts as not starved of CPU.
+* A cpu measurement from before 0.9.0 keeps its verdicts. One that steal time would now make UNKNOWN gets a warning.
+* Without a record of the containers that the lab changed, some warnings cover the whole pod.
+* Without a record of the order of the pods, reordering them is not noticed as a change.
 """
 
 from __future__ import annotations

@@ -76,9 +76,9 @@ _CAVEATS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading(Attempt):
-    """A stored attempt together with what is computed from its raw output: the parsed values and the verdicts.
+    """One stored measurement of a stage, with the values and the verdicts that were computed from its raw output.
 
-    See :class:`lab.claims.judge.Judged` for the added fields.
+    The fields for those values and verdicts are explained in :class:`lab.claims.judge.Judged`.
     """
 
     observation: object | None

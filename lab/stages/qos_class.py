@@ -22,7 +22,7 @@ pods = partial(Experiment.select_pods, stage="class")
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML, by name, of the stage's pods and objects, the namespace and the lab's ``critical`` pod."""
+    """Return the YAML of everything that the stage applies, by name. That includes the Namespace and a helper pod."""
     return experiment.render_stage("class", *STAGE.list_used_pods(experiment), "namespace")
 
 

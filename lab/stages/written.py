@@ -69,8 +69,8 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
     """Return warnings about pods that the experiment defines but that none of ``stages`` uses.
 
-    Also warn if a stage that is about to run (one of ``planned``) has no list of pods in cases.toml, and its default
-    choice leaves out a pod.
+    ``planned`` are the stages that are about to run. There is also a warning if one of those picks only some of the
+    pods by default, and the user has not said which pods it should run.
     """
     lines = []
     unused = list(experiment.pods)

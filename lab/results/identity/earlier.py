@@ -110,10 +110,10 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return the stamp (input hashes) of a stored measurement, with an entry added if an old cpu stage omitted it.
+    """Return the recorded inputs of a stored measurement, plus one input that early releases did not record.
 
-    The entry says that the user chose the load of the neighbour, the pod that competes for CPU. It is copied from
-    ``current`` (today's inputs) if it is there.
+    That input marks a cpu stage whose competing pod runs a load from the user's own files. It is taken from
+    ``current``, which holds today's inputs of the same experiment.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})

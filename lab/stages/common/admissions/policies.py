@@ -101,9 +101,10 @@ def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
 
 
 def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the objects that must be copied from a ``kube-*`` namespace, because pods elsewhere refer to them.
+    """Return the namespaces in which to create each object of a ``kube-*`` namespace that a moved pod refers to.
 
-    Each object maps to all the namespaces in which it is created, such as ``("kube-system", "lab")`` for a ConfigMap.
+    For example, the lab runs a pod of ``kube-system`` in ``lab``. The pod's ConfigMap then maps to
+    ``("kube-system", "lab")``: the first namespace gets the original, and the second gets a copy.
     """
     if experiment.leaves_objects_behind:
         return {}
