@@ -112,7 +112,7 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
     """Return the recorded inputs of a stored measurement, plus one input that early releases did not record.
 
-    That input marks a cpu stage whose competing pod runs a load from the user's own files. It is taken from
+    That input says that the user has set ``busy`` for the competing pod of the cpu stage. It is taken from
     ``current``, which holds today's inputs of the same experiment.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
