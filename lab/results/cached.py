@@ -1,4 +1,4 @@
-"""A results store with a cache, for commands that read it repeatedly while other processes add attempts."""
+"""A results store with a cache, for commands that read it repeatedly while other processes add measurements."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from lab.results.store import Attempt, Store
 
 
 class CachedStore(Store):
-    """A Store that verifies, parses and judges each attempt only once, since a stored attempt never changes."""
+    """A Store that verifies and parses each stored measurement only once, since a stored measurement never changes."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -19,9 +19,9 @@ class CachedStore(Store):
         self._readings: dict[Path, Reading] = {}
 
     def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
-        """Return the attempt in ``folder``, loading it only once. Raise ResultsError if it is damaged.
+        """Return the measurement in ``folder``, loading it only once. Raise ResultsError if it is damaged.
 
-        For an attempt inside an archive, ``packed`` has the contents of its files.
+        If the measurement is inside an archive, ``packed`` has the contents of its files.
         """
         if folder not in self._attempts:
             self._attempts[folder] = super().load(folder, packed)
@@ -30,7 +30,7 @@ class CachedStore(Store):
     def read(self, attempt: Attempt, claims: ClaimFile) -> Reading:
         """Return a stored measurement with its verdicts on the claims in CLAIM.md, computing them only once.
 
-        ``claims`` must be the same in every call, because the cache is keyed only by the attempt's path.
+        ``claims`` must be the same in every call, because the cache is keyed only by the measurement's path.
         """
         if attempt.path not in self._readings:
             self._readings[attempt.path] = read(attempt, claims)

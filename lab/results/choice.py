@@ -38,22 +38,25 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def key(self) -> tuple[Facts, str, Cell]:
-        """The node type, stage and cell (Kubernetes version with feature gates). One attempt is shown for each key."""
+        """The measurement's node type, stage and cell (Kubernetes version with feature gates).
+
+        If several measurements have the same key, reports show only one of them.
+        """
         return get_choice_key(self.attempt)
 
     @cached_property
     def flags(self) -> tuple[object, ...]:
-        """The values of ``--order`` and ``--reps`` that the attempt recorded, with None for each unrecorded value."""
+        """The values of ``--order`` and ``--reps`` that the measurement recorded; None for an unrecorded value."""
         return tuple(self.attempt.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
     @cached_property
     def identity(self) -> Identity:
-        """What the attempt measured: its input hashes, its settings and its node, in a form that can be compared."""
+        """The conditions of the measurement, for comparison with others: its input hashes, settings and node."""
         return identify(self.attempt, self.experiment)
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """How the attempt differs from a new run with the same flags and the experiment's current files."""
+        """How the measurement differs from a new run with the same flags and the experiment's current files."""
         return compare_with_today(self.attempt, self.identity, self.experiment)
 
     @property
@@ -62,7 +65,7 @@ class Candidate(Generic[Stored]):
         return self.difference.inputs
 
     def compare(self, other: Candidate[Stored]) -> tuple[str, ...]:
-        """Return the names of the user's inputs, such as ``manifest/web``, in which the two attempts differ."""
+        """Return the names of the user's inputs, such as ``manifest/web``, in which the two measurements differ."""
         return compare(self.identity, other.identity).inputs
 
 
@@ -86,12 +89,13 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 
 
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
-    """Return the measurements that compete for one table column: the user's newest for each choice of flags.
+    """Return the user's newest measurement for each combination of ``--reps`` and ``--order`` that the user has run.
 
-    For example, if the user ran ``--reps 3`` on Monday and Tuesday and ``--reps 1`` on Wednesday, the measurements from
-    Tuesday and Wednesday compete. All of them used the same experiment files, preferably the current ones.
+    For example, the user ran ``--reps 3`` on Monday and Tuesday, and ``--reps 1`` on Wednesday. The result has the
+    measurements from Tuesday and Wednesday.
 
-    ``ranked`` has the measurements of one stage and Kubernetes version, newest first.
+    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. Only those that match the
+    experiment's current files are considered. If none does, those with the same files as the newest one are considered.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)
@@ -108,10 +112,10 @@ def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[St
 
 
 def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
-    """Pick one stored measurement from each list in ``cells``, so that all have the same inputs and flags.
+    """Pick one measurement for each column of a table, such that all share their files, ``--reps`` and ``--order``.
 
-    If several selections are possible, return the one that contains the newest measurement. If none is possible, return
-    an empty list.
+    ``cells`` has a list of candidates for each column, that is, for each Kubernetes version. If several selections are
+    possible, return the one that contains the newest measurement. If none is possible, return an empty list.
     """
     for newest in sorted(chain.from_iterable(cells), key=lambda candidate: rank(candidate.attempt)):
         table = [sample for samples in cells for sample in samples if not sample.compare(newest)]
@@ -134,9 +138,9 @@ def get_facts(attempt: Attempt) -> Facts:
 
 
 def get_choice_key(attempt: Attempt) -> tuple[Facts, str, Cell]:
-    """Return an attempt's node type, stage and cell (Kubernetes version with feature gates).
+    """Return a stored measurement's node type, stage and cell (Kubernetes version with feature gates).
 
-    Of all attempts with the same key, reports show only one.
+    If several measurements have the same key, reports show only one of them.
     """
     return get_facts(attempt), attempt.stage, attempt.cell
 

@@ -34,9 +34,9 @@ NOT_RECORDED = "not recorded"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contrast:
-    """What besides Kubernetes differs between two measurements, and what disturbed them, as texts for a report.
+    """The texts that a report prints to say why two measurements may differ for reasons other than Kubernetes.
 
-    An example of such a text is ``containerd (2.1.9 / 2.2.0)``.
+    A text names either a difference, such as ``containerd (2.1.9 / 2.2.0)``, or a disturbance, such as CPU steal time.
     """
 
     inputs: tuple[str, ...] = ()
@@ -60,7 +60,10 @@ class Contrast:
 
 
 def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
-    """Return what besides Kubernetes differs between two attempts of one stage, and what disturbed either of them."""
+    """Compare two measurements of one stage, and return texts on their differences other than Kubernetes itself.
+
+    An example is ``containerd (2.1.9 / 2.2.0)``. The result also names any disturbance, such as CPU steal time.
+    """
     old = identify(first, experiment)
     new = identify(second, experiment)
     difference = compare(old, new)
@@ -83,14 +86,15 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
 def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
     """Return the causes other than Kubernetes that could explain why two stored measurements differ.
 
-    Each cause is a text such as ``containerd (2.1.9 / 2.2.0)``. The number of nodes that ran in parallel is left out.
+    Each cause is a text such as ``containerd (2.1.9 / 2.2.0)``. A different number of nodes running in parallel does
+    not count as a cause here.
     """
     differences = contrast(first, second, experiment)
     return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
-    """Merge several Contrast objects into one, without duplicate texts."""
+    """Merge the texts of several comparisons, such as ``containerd (2.1.9 / 2.2.0)``, and keep each text once."""
     texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}
     for part in contrasts:
         for name, collected in texts.items():
@@ -99,9 +103,9 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
 
 
 def list_doubts(attempt: Reading) -> Contrast:
-    """Return the reasons to doubt one stored measurement, as a Contrast that lists no differences.
+    """Return the reasons to doubt one stored measurement: disturbances, such as CPU steal time, and warnings.
 
-    The reasons are disturbances, such as CPU steal time, and the warnings on the measurement's verdicts.
+    The reasons are in the fields ``disturbances`` and ``warnings`` of the result. Its other fields are empty.
     """
     causes = [attempt.problem]
     if attempt.observation is not None:
@@ -121,7 +125,10 @@ def get_software(attempt: Attempt) -> dict[str, str]:
 
 
 def get_parameters(attempt: Attempt) -> dict[str, str]:
-    """Return an attempt's sampling parameters, keyed by stage and name, as in ``{"cpu pairs": "3"}``."""
+    """Return the parameters with which a stage was measured, such as ``{"eviction repetitions": "3"}``.
+
+    Each key is the name of the stage, followed by the name of the parameter.
+    """
     parameters = {}
     for name, value in attempt.stamp.inputs.items():
         if name.startswith(PARAMETER):
@@ -157,8 +164,9 @@ def _format_software(first: Attempt, second: Attempt) -> list[str]:
 def _format_parallel_nodes(first: Reading, second: Reading) -> list[str]:
     """Return a note if one measurement ran with more nodes in parallel than the other, or else an empty list.
 
-    An example is ``["steps: nodes in parallel (1 / 2)"]``. Parallel nodes slow each other down, which affects only
-    durations. There is therefore no note unless both measurements include a duration.
+    For example, ``["eviction: nodes in parallel (1 / 2)"]`` means one node for ``first`` and two for ``second``.
+    Parallel nodes slow each other down, which affects only durations. There is therefore no note unless both
+    measurements include a duration.
     """
     name = f"{first.stage}: nodes in parallel"
     old, new = (

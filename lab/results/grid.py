@@ -45,17 +45,23 @@ from lab.stages import by_name, list_default_names
 
 @dataclass(frozen=True, kw_only=True)
 class ResultGrid(Generic[Stored]):
-    """All attempts (stored measurements), arranged by node type, Kubernetes version with feature gates, and stage.
+    """All stored measurements, arranged by node type, Kubernetes version with feature gates, and stage.
 
-    Reports show one attempt for each such combination, and ``chosen`` lists these attempts. The other attempts are in
-    ``replaced``, ``set_aside``, ``invalid`` or ``unknown``. ``stages`` names the experiment's stages, and is None if
-    the experiment's files cannot be read.
+    Each measurement is in one of these lists:
+
+    * ``chosen``: reports show it
+    * ``replaced``: reports show another measurement instead, usually a newer one
+    * ``set_aside``: it ships with the lab, and the user has measured with other files
+    * ``invalid``: it does not count, for example because the run used ``--quick``
+    * ``unknown``: this release of the lab does not have its stage
+
+    ``stages`` names the experiment's stages, and is None if the experiment's files cannot be read.
     """
 
     experiment: Experiment
     stages: Sequence[str] | None
     read: Callable[[Stored], Reading]
-    """The function that parses and judges an attempt. It is slow, so it is called only when verdicts are needed."""
+    """The function that parses a stored measurement and computes its verdicts. It is slow, so it runs on demand."""
     candidates: Mapping[tuple[Facts, str, Cell], Sequence[Candidate[Stored]]]
     """The valid measurements for each node type, stage and cell (Kubernetes version with feature gates).
 
@@ -69,7 +75,7 @@ class ResultGrid(Generic[Stored]):
     """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
-    """The attempts that ship with the lab but are not shown, because their inputs differ from the user's.
+    """The measurements that ship with the lab but are not shown, because their inputs differ from the user's.
 
     Each is paired with the names of the differing inputs, such as ``manifest/web``.
     """
@@ -79,7 +85,7 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The one stored measurement that reports show for each node type, stage and Kubernetes configuration.
+        """The stored measurements that reports show: one per node type, stage and Kubernetes version.
 
         The user's own measurements are listed first, from newest to oldest.
         """
@@ -87,10 +93,10 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def trials(self) -> list[Stored]:
-        """The user's trial measurements: up to date, but not shown because ``--reps`` or ``--order`` differed.
+        """The user's measurements that reports omit only because the rest of the table has other sampling flags.
 
-        For example, a table shows three repetitions for all versions. A run of one version with ``--reps 1`` is then a
-        trial.
+        For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``. The
+        table keeps the results of ``--reps 3``, and the new measurement is a trial. The same applies to ``--order``.
         """
         trials = []
         for winner in self.winners:
@@ -120,22 +126,24 @@ class ResultGrid(Generic[Stored]):
     def groups(self) -> tuple[Group, ...]:
         """The result tables, grouped by node type, in the order in which reports show them.
 
-        A node type is left out if the user's attempts for one of its tables have different inputs (see ``mixed``).
+        A node type is left out if one of its tables would mix different inputs, such as a manifest before and after an
+        edit.
         """
         refused = {get_facts(table[0].attempt) for table in self.mixed}
         return form_groups([standing for standing in self._measured if standing.kind not in refused])
 
     @property
     def attempts(self) -> list[Reading]:
-        """All attempts that the reports show in their tables, parsed and judged."""
+        """All measurements that the reports show in their tables, with their values and verdicts."""
         return [attempt for group in self.groups for attempt in group.attempts]
 
     @cached_property
     def standings(self) -> list[Standing]:
-        """The state, such as MISSING, of each stage on each Kubernetes version and node type that the user has run.
+        """The state, such as CURRENT or MISSING, of each stage on each Kubernetes version and node type.
 
-        If ``cpu`` on v1.37.1 is missing both locally and on a droplet, for example, only one of the two Standings has
-        ``needs_run`` set. One result for each stage and Kubernetes version is enough, whatever the node type.
+        Only the versions and node types that the user has run are listed. Each entry also says whether it needs a run.
+        One result per stage and version is enough: if ``cpu`` on v1.37.1 is missing both locally and on a droplet, only
+        the local entry needs a run.
         """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
@@ -180,13 +188,13 @@ class ResultGrid(Generic[Stored]):
     def look_up(
         self, cell: Cell, stage: str, plan: Callable[[], Identity], *, with_reference: bool = False
     ) -> Standing:
-        """Return a Standing that says whether a stage has an up-to-date result on one Kubernetes version.
+        """Return whether a stage has an up-to-date result on one Kubernetes version, with that result if it exists.
 
-        The Standing includes the attempt (stored measurement), if there is one. An attempt with the same flags as the
-        planned run is preferred. With ``with_reference``, attempts that ship with the lab count too.
+        A result with the ``--reps`` and ``--order`` of the planned run is preferred. With ``with_reference``, the
+        results that ship with the lab count too.
 
-        ``plan`` returns what a new run would measure. Calling ``plan`` may query the provider, so it is called only if
-        there are attempts to compare.
+        ``plan`` returns the input hashes and the node type of the planned run. Calling it may query the cloud provider,
+        so it is called only if there are results to compare.
         """
         winners = [winner for winner in self.winners if winner.key[1:] == (stage, cell)]
         winners = [winner for winner in winners if with_reference or not winner.attempt.is_reference]
@@ -218,8 +226,8 @@ def build_grid(
 ) -> ResultGrid[Stored]:
     """Arrange stored measurements by node type, Kubernetes version and stage, and select one for each combination.
 
-    ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses and judges an attempt, and can be omitted
-    if the attempts are already Reading objects.
+    ``claimed`` names the stages that CLAIM.md has claims for. ``read`` parses a measurement and computes its verdicts.
+    Omit ``read`` if the measurements are already parsed.
     """
     ranked = sorted(attempts, key=rank)
     known = [attempt for attempt in ranked if attempt.stage in by_name]
@@ -271,10 +279,10 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the inputs, such as ``manifest/web``, that make a shipped result incomparable with the other results.
+    """Return the inputs, such as ``manifest/web``, in which a result that ships with the lab differs from the user's.
 
-    ``reference`` is a result that ships with the lab, and ``winners`` are the results already chosen for the reports.
-    If any input is returned, for example because the user has edited a manifest, the reports leave ``reference`` out.
+    ``reference`` is that result, and ``winners`` are the results already chosen for the reports. If any input differs,
+    for example because the user has edited a manifest, the reports leave ``reference`` out.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

@@ -15,10 +15,11 @@ from lab.results.store import Attempt, Store
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Offer:
-    """An attempt (one stored measurement of a stage) that could be imported from another results folder.
+    """A measurement from another results folder, and the decision on importing it.
 
-    ``attempt.is_counted`` says whether the attempt is valid under the local CLAIM.md. ``prior`` identifies the claims
-    in CLAIM.md that existed when the attempt started. ``is_new`` is False if the local store already has the attempt.
+    ``is_new`` is False if the local folder already has the measurement. ``prior`` lists the predictions that had been
+    written in CLAIM.md when the measurement started. ``attempt.is_counted`` is False if the measurement will not count,
+    for example because a prediction was written only afterwards.
     """
 
     attempt: Attempt
@@ -31,8 +32,8 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
 
     ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement.
 
-    A measurement is also imported again if only the offered copy is valid. For example, the local copy may have been
-    stored as invalid because CLAIM.md was not committed at the time.
+    An Offer is also marked as new if it can replace a local copy that does not count. A copy does not count if CLAIM.md
+    had uncommitted changes when the copy was stored, for example.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}

@@ -1,8 +1,8 @@
-"""Work out which claims in CLAIM.md existed when a measurement started, if the measurement did not record that.
+"""Work out which claims (predictions) CLAIM.md had when an old measurement started.
 
-A claim counts as a prediction only if it was written before the measurement, but storage formats 1 and 2 did not record
-the claims. The lab therefore looks for evidence, for example in the Git history of CLAIM.md. Without evidence, the lab
-assumes the oldest known claims.
+A claim counts only if it was written before the measurement, but storage formats 1 and 2 did not record the claims. The
+lab therefore looks them up, for example in the Git history of CLAIM.md. If that fails, the lab assumes that the oldest
+known version of CLAIM.md was in force.
 
 A stored measurement is never changed, so the answer goes into a ``claims.json`` next to the measurement's folder. If
 you delete that file, the lab works out the answer again.
@@ -32,9 +32,10 @@ _LATE = (
 
 @dataclass(frozen=True, slots=True)
 class PriorClaims:
-    """The digests of the claims in CLAIM.md that existed when an attempt started.
+    """The hashes of the claims (predictions) that CLAIM.md had when a measurement started.
 
-    ``assumed`` means that there is no evidence, and the oldest known claims were taken instead.
+    ``assumed`` is True if neither the measurement nor the Git history shows what CLAIM.md had at that time. The hashes
+    then come from the oldest known version of the file.
     """
 
     digests: frozenset[str]
@@ -42,10 +43,10 @@ class PriorClaims:
 
 
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
-"""What :func:`find_prior_claims` returns if it cannot even guess which claims CLAIM.md had before a measurement.
+"""The result of :func:`find_prior_claims` if CLAIM.md was first committed only after the measurement.
 
-This happens if the Git history of CLAIM.md begins only after the measurement, and there is no other evidence. The value
-lists no claims, and is never written to ``claims.json``.
+No claim in the file can then be shown to predate the measurement, so the value lists none. It is never written to
+``claims.json``.
 """
 
 
@@ -88,10 +89,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """Migrate measurements of storage formats 1 and 2, which did not record the claims that CLAIM.md had at the time.
+    """For each measurement in storage format 1 or 2, write to ``claims.json`` which claims CLAIM.md had at the time.
 
-    The claims are worked out and written to ``claims.json``. If they can only be assumed, for lack of evidence, they
-    are written only with ``store_assumed``.
+    These formats did not record the claims, so they are looked up, for example in the Git history of CLAIM.md. If the
+    lookup gives only a guess, the guess is written only with ``store_assumed``.
     """
     for attempt in attempts:
         prior = find_prior_claims(attempt, file)

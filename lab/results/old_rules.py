@@ -7,7 +7,7 @@ still parsed that way. :class:`OldRule` lists all such rules. If today's rule wo
 Data that an earlier release did not record needs no rule, but limits what the lab can tell:
 
 * Without samples of the node's load (before 0.8.0), the node counts as not starved of CPU.
-* A cpu measurement from before 0.9.0 keeps its verdicts. One that steal time would now make UNKNOWN gets a warning.
+* A cpu measurement from before 0.9.0 keeps its verdicts. If CPU steal time puts a verdict in doubt, it gets a warning.
 * Without a record of the containers that the lab changed, some warnings cover the whole pod.
 * Without a record of the order of the pods, reordering them is not noticed as a change.
 """
@@ -27,19 +27,29 @@ from lab.stages.common.admissions.records import read_admissions
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """The releases of the lab that did not record gaps in stored logs, such as dropped lines or masked Secrets."""
 _REAL_IMAGES = "script/pod_watch.py"
-"""The node script that, up to lab 0.4.0, was among a measurement's inputs if container logs were stored."""
+"""The node script by which to recognise a measurement from lab 0.4.0 or earlier that stored container logs.
+
+Those releases used the script only for pods that ran their real images, and only such pods had their logs stored.
+"""
 _LAST_WITH_WRITTEN_RESTARTS = 5
-"""The last revision of the lab's measuring method in which ``restarts`` was the plain ``restartCount`` (lab 0.7.1)."""
+"""Up to this revision of its measuring method (lab 0.7.1), the lab reported ``restartCount`` without correction.
+
+An eviction can raise that count, although the container has not restarted.
+"""
 _LAST_WITH_ONLY_SNAPSHOTS = 7
-"""The last revision of the lab's measuring method in which the steps stage saw pods only at the end of each step."""
+"""Up to this revision of its measuring method, the lab did not watch pods between the steps of an experiment.
+
+It read their status once after each step, and so could miss a brief change.
+"""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
-    """Return a stored measurement's raw files by name, plus an empty entry for each old parsing rule that applies.
+    """Return a stored measurement's raw files by name, with markers that tell the parsers to apply old rules.
 
-    A measurement from an earlier release of the lab must be parsed as that release parsed it. Parsers see only the raw
-    files, so each rule is passed as an extra entry, such as ``"whole-tails": ""``.
+    A measurement must be parsed as the release of the lab that made it did. For example, early releases counted an
+    eviction as a restart. Parsers see only the raw files, so each marker is an empty file, such as
+    ``written-restarts``.
 
     ``folder`` is the experiment's folder.
     """

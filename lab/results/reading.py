@@ -21,18 +21,18 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 SUBSTITUTED_KEYS = "substituted_keys"
-"""The key in ``Attempt.extra`` for warnings that a stage ignored or overrode the user's settings or policies."""
+"""The key in ``Attempt.extra`` for a list of warnings, one for each setting that the stage did not apply as written."""
 UNSTARTABLE = "unstartable.txt"
 """The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Caveat:
-    """A warning for a verdict that would be different if the measurement were parsed by the lab's current rules.
+    """A warning that a verdict depends on an outdated parsing rule.
 
-    For example, earlier releases of the lab counted an eviction as a restart, and their measurements are still parsed
-    by that ``rule``. A claim in CLAIM.md about ``restarts`` is therefore judged twice, with and without the rule, and
-    gets the warning if the outcomes differ.
+    For example, earlier releases of the lab counted an eviction as a restart. Their measurements are still parsed that
+    way, so that their verdicts stay the same. If the current rule would change the verdict on a claim about
+    ``restarts``, that verdict gets the warning.
     """
 
     rule: OldRule
@@ -86,7 +86,7 @@ class Reading(Attempt):
     problem: str
     judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
-    """Whether the lab had to assume which claims CLAIM.md had when the measurement started, for lack of evidence."""
+    """Whether the lab only assumes that the claims in CLAIM.md predate this measurement, because nothing proves it."""
     cause: str = ""
     has_later_claims: bool = False
 
@@ -120,7 +120,7 @@ class Reading(Attempt):
     def exit_code(self) -> int:
         """The exit code that a run would have if this were its only measurement.
 
-        A failed stage counts as an UNKNOWN verdict, even if CLAIM.md has no claim about the stage.
+        A failed stage gives the code for UNKNOWN (3), even if CLAIM.md has no claim about the stage.
         """
         codes = [get_exit_code(judgement.verdict) for judgement in self.judgements]
         if not self.is_complete:

@@ -28,7 +28,7 @@ def is_reference(record: JSON) -> bool:
 
 
 def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
-    """Return whether the damaged attempt in the folder ``path`` is one that ships with the lab.
+    """Return whether the damaged measurement in the folder ``path`` is one that ships with the lab.
 
     If its ``stamp.json`` is unreadable, the answer is whether the folder is below ``_reference/``.
     """

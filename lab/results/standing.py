@@ -25,9 +25,9 @@ class State(StrEnum):
     """
 
     ELSEWHERE = "elsewhere"
-    """The stage was not measured on this node type, but another node type covers it for this Kubernetes version.
+    """The stage was not measured on this type of node, and need not be, because another type supplies the result.
 
-    The other node type either has a result already, or will get one from the next run.
+    For example, the result is missing on a droplet, but a local node has it or will get it in the next run.
     """
     REMOVED = "removed"
     """The stage was measured, but is not among the experiment's current stages."""
@@ -44,16 +44,19 @@ class Standing:
     """The state of one stage on one Kubernetes version, such as CURRENT, and the stored measurement if there is one."""
 
     kind: Facts = ()
-    """The node type, as pairs such as ``("provider", "local")``. Empty for a planned stage without an attempt."""
+    """The type of node to which this state applies, such as ``(("provider", "local"), ("vcpus", "2"))``.
+
+    It is empty if the stage is only planned and has never been measured.
+    """
     cell: Cell
     stage: str
     state: State = State.MISSING
     attempt: Reading | None = None
     identity: Identity | None = None
     changes: tuple[str, ...] = ()
-    """The user's inputs that have changed since the attempt was measured, such as ``manifest/web``."""
+    """The user's inputs that have changed since the stored measurement was made, such as ``manifest/web``."""
     has_other_release: bool = False
-    """Whether this release of the lab would measure the stage differently, or set up the node differently.
+    """Whether the stored result came from a release of the lab that measured, or set up the node, differently.
 
     It can be true even if ``state`` is CHANGED or FAILED, which take precedence over OTHER_RELEASE.
     """

@@ -4,7 +4,7 @@
 
     results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
-    results/<cell>/.gitignore        makes Git take whole attempts
+    results/<cell>/.gitignore        overrides rules such as *.log, so that Git commits every file
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same layout for quick runs, which no summary includes
     results/_reference/...           the same layout for shipped results, see :mod:`lab.results.reference`
@@ -42,10 +42,10 @@ from lab.nodes.host import compute_sha256
 from lab.results import archive, reference
 
 FORMAT = 3
-"""The format version of new attempts. Older formats remain readable."""
+"""The version of the format in which new measurements are stored. Older formats remain readable."""
 SUMS = "SHA256SUMS"
 QUICK_RUN = "a quick run"
-"""The reason that reports give for not counting an attempt that was measured with ``--quick``."""
+"""The reason that reports give for not counting a measurement that was made with ``--quick``."""
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
@@ -90,9 +90,9 @@ class Attempt:
     exclusion_reasons: tuple[str, ...]
     extra: JSON
     release: str = ""
-    """The version of the lab that measured the attempt, such as ``0.9.0``."""
+    """The version of the lab that made the measurement, such as ``0.9.0``."""
     is_reference: bool = False
-    """Whether the attempt ships with the lab, as opposed to having been measured by the user."""
+    """Whether the measurement ships with the lab, as opposed to having been made by the user."""
     claim_digests: frozenset[str] | None = None
     """The digests of the claims that CLAIM.md had when the measurement started; None in storage formats 1 and 2."""
     files: tuple[str, ...] = ()
@@ -100,9 +100,9 @@ class Attempt:
     stray_files: tuple[str, ...] = ()
     """Files that SHA256SUMS does not list. They are never read."""
     packed: archive.Files | None = field(default=None, compare=False, repr=False)
-    """The contents of the attempt's files if it was read from ``attempts.tar.xz``, or else None.
+    """The contents of the measurement's files if it was read from ``attempts.tar.xz``, or else None.
 
-    For such an attempt, ``path`` is the folder that `tar -xf` would create.
+    For such a measurement, ``path`` is the folder that `tar -xf` would create.
     """
 
     @property
@@ -134,12 +134,12 @@ class Attempt:
         return _RawFiles(self, names)
 
     def read_bytes(self, name: str) -> bytes:
-        """Return the content of one of the attempt's files, such as ``raw/pods.json``, from disk or its archive."""
+        """Return the content of one of the measurement's files, such as ``raw/pods.json``, from disk or an archive."""
         return _read_file(self.path, self.packed, name)
 
 
 class _RawFiles(Mapping[str, str]):
-    """The text of an attempt's raw files by file name. Each is read on first access, as reports need only a few."""
+    """The text of a measurement's raw output files, by name. Each is read on first access; reports need only a few."""
 
     def __init__(self, attempt: Attempt, paths: Sequence[str]) -> None:
         self._attempt = attempt
@@ -162,7 +162,7 @@ class _RawFiles(Mapping[str, str]):
 
 
 class Store:
-    """Reads and writes the attempts in a results folder, such as ``results/``."""
+    """Reads and writes the measurements in a results folder, such as ``results/``."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -184,7 +184,7 @@ class Store:
         release: str = __version__,
         is_reference: bool = False,
     ) -> AttemptWriter:
-        """Start a new attempt, and return the writer that takes its raw output.
+        """Start storing a new measurement of a stage, and return the writer that takes its raw output.
 
         With ``scratch``, the output is collected below that folder, and reaches the results only when
         :meth:`AttemptWriter.seal` is called.
@@ -218,7 +218,7 @@ class Store:
         stage: str | None = None,
         on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
     ) -> list[Attempt]:
-        """Load all measurements, sorted by Kubernetes configuration, stage and number, with ``_reference/`` last.
+        """Load all measurements, sorted by folder name. Those in ``_reference/``, which ship with the lab, come last.
 
         Raise ResultsError if one of the user's measurements is corrupt. A corrupt measurement that ships with the lab
         is skipped instead, and its error is passed to ``on_damaged_reference``.
@@ -240,9 +240,9 @@ class Store:
         return attempts
 
     def load(self, folder: Path, packed: archive.Files | None = None) -> Attempt:
-        """Return the attempt in ``folder``. Raise ResultsError if it is damaged.
+        """Return the measurement in ``folder``. Raise ResultsError if it is damaged.
 
-        For an attempt inside an archive, ``packed`` has the contents of its files.
+        If the measurement is inside an archive, ``packed`` has the contents of its files.
         """
         return _load(folder, packed)
 
@@ -262,7 +262,10 @@ class Store:
         return root, root / reference.FOLDER
 
     def adopt(self, attempt: Attempt, run_id: str) -> Attempt:
-        """Copy an attempt from another results folder into this one as part of run ``run_id``, and return the copy."""
+        """Copy a measurement from another results folder into this one, and return the copy.
+
+        The copy belongs to the run ``run_id``.
+        """
         writer = self.begin(
             cell=attempt.cell,
             stage=attempt.stage,
@@ -360,7 +363,7 @@ class AttemptWriter:
         self._raw_files.append(f"raw/{name}")
 
     def has(self, name: str) -> bool:
-        """Return whether a raw file has been saved."""
+        """Return whether the stage has already saved an output file with this name, such as ``pods.json``."""
         return f"raw/{name}" in self._raw_files
 
     def seal(self) -> Attempt:
@@ -520,7 +523,7 @@ def _read_checksums(folder: Path, packed: archive.Files | None) -> dict[str, str
 
 
 def _describe_damage(folder: Path, *, missing: Collection[str] = (), changed: Collection[str] = ()) -> str:
-    """Return the error message for a damaged attempt: which files are missing or changed, and what to do.
+    """Return the error message for a damaged measurement: which files are missing or changed, and what to do.
 
     For missing files it also suggests `git add -f`, because a .gitignore rule may have left them out.
     """

@@ -35,19 +35,19 @@ from lab.results.store import Attempt
 class StageTable:
     """The results of one stage, with a column for each Kubernetes version, in order of version.
 
-    Creating one raises ResultsError if the attempts differ in stage, inputs or node type.
+    Creating a table raises ResultsError if its measurements differ in stage, inputs or node type.
     """
 
     standings: tuple[Standing, ...]
 
     @cached_property
     def attempts(self) -> tuple[Reading, ...]:
-        """The attempt of each column."""
+        """The measurements in this table, one for each Kubernetes version."""
         return tuple(standing.attempt for standing in self.standings if standing.attempt)
 
     @cached_property
     def identities(self) -> Mapping[str, Identity]:
-        """What each attempt measured (input hashes, settings and node), by cell name such as ``upstream-v1.37.1``."""
+        """The conditions of each measurement (input hashes, settings and node), by a name like ``upstream-v1.37.1``."""
         return {standing.cell.name: standing.identity for standing in self.standings if standing.identity}
 
     @property
@@ -71,7 +71,7 @@ class StageTable:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """The names of the inputs, such as ``manifest/web``, that were edited after a column was measured."""
+        """The names of the inputs, such as ``manifest/web``, that were edited after any of the table's measurements."""
         return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
 
     @property
@@ -81,12 +81,12 @@ class StageTable:
 
     @property
     def setup(self) -> node_setup.NodeSetup:
-        """How the table's nodes were set up: which build of the lab's kernel ran, if any, and whether Services ran."""
+        """The build of the lab's kernel on the table's nodes, and whether they ran kube-proxy and CoreDNS."""
         return self.identities[self.attempts[0].cell.name].setup
 
     @property
     def experiment_error(self) -> str:
-        """The error that prevents comparing these attempts with the experiment's files, or an empty string."""
+        """The error in the experiment's files that prevents checking whether these results are up to date, if any."""
         for identity in self.identities.values():
             if identity.experiment_error:
                 return identity.experiment_error
@@ -94,31 +94,36 @@ class StageTable:
 
     @property
     def key(self) -> tuple[str, Facts]:
-        """A pair that all columns share: the digest of their inputs, and their node setup (kernel build and Services).
+        """What all measurements in this table have in common, as the pair (hash of their inputs, node setup).
 
-        Two tables of one stage and node type may be shown as one if their keys are equal.
+        The node setup is the kernel build, and whether kube-proxy and CoreDNS ran. Reports may merge two tables of the
+        same stage and node type if their keys are equal.
         """
         return _get_table_key(self.identities[self.attempts[0].cell.name])
 
     @property
     def inputs(self) -> str:
-        """A 12-character digest of the first column's inputs, such as manifests and node scripts."""
+        """A 12-character hash of the manifests, node scripts and other inputs that all the table's results share."""
         return self.format_inputs(self.attempts[0])
 
     def format_inputs(self, attempt: Attempt) -> str:
-        """Return a 12-character digest of a measurement's inputs, such as manifests and node scripts.
+        """Return a 12-character hash of a measurement's inputs, such as manifests and node scripts.
 
-        The digest also covers ``missed_changes``, the later changes to the lab that would have affected this table.
+        If the lab has since changed how it measures these pods, that fact is hashed too. An old result and a new result
+        then show different hashes even if their files are the same.
         """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """The result tables that a report shows together: one for each stage, all from the same node type (``facts``).
+    """The result tables that a report shows together: one for each stage, all from the same type of node.
 
-    A stage can need a second table, for example if two releases of the lab measured it differently. The second table
-    then goes into an extra group. In an extra group, ``main_tables`` holds the tables of the first, main group.
+    ``facts`` describes that type, as in ``{"provider": "local", "vcpus": "2"}``.
+
+    Sometimes a stage has two tables, for example because an old and a new release of the lab measured it differently.
+    The older table then goes into a second group. The second group refers to the first group's tables through
+    ``main_tables``, so that a report can say how the two differ.
     """
 
     facts: Mapping[str, str]
@@ -137,22 +142,25 @@ class Group:
 
     @property
     def origin(self) -> tuple[Facts, bool]:
-        """A pair: the node type, and whether the results ship with the lab.
+        """Where these results come from, as the pair (type of node, whether they ship with the lab).
 
-        Groups that differ only in the lab's release or in the node setup have the same origin.
+        Results from different releases of the lab, or from different kernel builds, can have the same origin.
         """
         return tuple(self.facts.items()), self.is_reference
 
     @property
     def is_superseded(self) -> bool:
-        """Whether this is an extra group, superseded by the ``main_tables`` for the same stages and node type."""
+        """Whether reports show these tables only as a supplement, because their stages have more current tables.
+
+        For example, an old release of the lab measured these tables, and a new release has measured the same stages.
+        """
         return bool(self.main_tables)
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether this group is shown apart from the main group because another release of the lab measured it.
+        """Whether these tables are shown apart from the main results because another release of the lab made them.
 
-        The other possible reason is a different node setup, such as another kernel build.
+        The other possible reason for showing them apart is a different node setup, such as another kernel build.
         """
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -161,7 +169,7 @@ class Group:
         return False
 
     def describe_other_setup(self) -> list[str]:
-        """Return sentences that say how this group's nodes differed from the nodes of the preferred ``main_tables``.
+        """Return sentences that say how the nodes behind these tables differed from those behind the main results.
 
         For example: "For these, Services were running; for the others, Services were not running."
         """
@@ -173,7 +181,7 @@ class Group:
 
     @property
     def attempts(self) -> list[Reading]:
-        """The attempts of all stages."""
+        """The measurements in all of these tables."""
         attempts: list[Reading] = []
         for table in self.tables.values():
             attempts.extend(table.attempts)
@@ -181,7 +189,10 @@ class Group:
 
     @property
     def standings(self) -> list[Standing]:
-        """The state, such as current or changed, of each column in each of the group's tables."""
+        """For each measurement in these tables, whether it is up to date or its manifests have since been edited.
+
+        The other possible states, such as FAILED, are listed in :class:`State`.
+        """
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
@@ -208,16 +219,19 @@ def get_question(entry: Standing | Attempt) -> tuple[object, ...]:
 
 
 def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
-    """Arrange the measurements of one run in groups of tables. Measurements that a summary would exclude are kept."""
+    """Arrange the measurements of one run in a table for each stage, and group the tables by node type.
+
+    Unlike the summary, this function keeps measurements that do not count, such as those made with ``--quick``.
+    """
     candidates = [Candidate(attempt, experiment) for attempt in sorted(attempts, key=rank)]
     return form_groups([assess(entry.attempt, entry.identity, entry.difference) for entry in candidates])
 
 
 def form_groups(standings: Sequence[Standing]) -> tuple[Group, ...]:
-    """Arrange results in tables by stage, and the tables in groups by node type.
+    """Arrange results in a table for each stage, and group the tables by node type.
 
-    The groups with the user's results come before the groups that ship with the lab. In both parts, node types with
-    more up-to-date results come first.
+    The user's results come before those that ship with the lab. Apart from that, the node type with the most up-to-date
+    results comes first.
     """
     pairs = [((standing.kind, standing.attempt.is_reference), standing) for standing in standings if standing.attempt]
     origins = []
@@ -254,10 +268,11 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Divide the result tables of one node type into groups, so that each group has at most one table for each stage.
+    """Divide the result tables of one type of node into groups. A report shows each group as a separate section.
 
-    ``stages`` has one list of tables for each stage. For example, ``[[class_new], [cpu_new, cpu_old]]`` gives a main
-    group with ``class_new`` and ``cpu_new``, and an extra group with ``cpu_old``.
+    A group has at most one table per stage. ``stages`` has a list of tables for each stage, the most current first. For
+    example, ``[[class_new], [cpu_new, cpu_old]]`` gives one group with ``class_new`` and ``cpu_new``, and another with
+    ``cpu_old``.
     """
     groups: list[Group] = []
     for tables in zip_longest(*stages):

@@ -14,7 +14,7 @@ For example, this attempt of the ``class`` stage ran on a local node with two CP
 >>> def compare_with(changes, vcpus="2"):
 ...     return compare(attempt, identify_plan(Stamp(inputs=inputs | changes), {"vcpus": vcpus}))
 
-The user edits the pod. That is another experiment, and the summary refuses to mix the two:
+The user edits the pod. That changes an input, and the summary refuses to mix the two results:
 
 >>> compare_with({"manifest/web": "a8e2"})
 IdentityDifference(inputs=('manifest/web',), environment=(), setup=(), release=())
@@ -26,7 +26,7 @@ IdentityDifference(inputs=(), environment=('vcpus',), setup=(), release=())
 >>> compare_with({"script/pod_cgroups.py": "1c13"})
 IdentityDifference(inputs=(), environment=(), setup=(), release=('script/pod_cgroups.py',))
 
-If the user has edited that script, it is an input:
+If it was the user who edited that script, as the third argument says, the change is listed under ``inputs``:
 
 >>> edited = identify_plan(Stamp(inputs=inputs | {"script/pod_cgroups.py": "1c13"}), {}, ["pod_cgroups.py"])
 >>> compare(attempt, edited).inputs
@@ -75,8 +75,8 @@ LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 class Identity:
     """Everything that decides whether two measurements of a stage are comparable: inputs, settings and node.
 
-    * ``inputs``: hashes of what the user controls, such as manifests, as this release of the lab would compute them
-    * ``stamp``: the hashes as they were recorded, including those of the lab's own files, such as node scripts
+    * ``stamp``: the hashes of all inputs, such as manifests and node scripts, as the measurement recorded them
+    * ``inputs``: only the user's inputs; an unedited manifest has the hash that today's lab computes for it
     * ``settings``: values from cases.toml, such as a stage's list of pods; early measurements did not record them
     * ``missed_changes``: later changes to the lab that would have affected the measurement; each is also in ``stamp``
     * ``is_legacy``: the measurement has storage format 1 or 2, from releases that rendered pods differently
@@ -100,9 +100,12 @@ class Identity:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdentityDifference:
-    """What differs between two measurements, such as ``manifest/web`` in ``inputs`` or ``vcpus`` in ``environment``.
+    """What differs between two measurements. They may share a table only if nothing does.
 
-    The measurements may share a table only if all four fields are empty.
+    * ``inputs``: what the user controls, such as ``manifest/web``
+    * ``environment``: facts about the node, such as ``vcpus``
+    * ``setup``: the kernel build, or whether kube-proxy and CoreDNS ran
+    * ``release``: what another release of the lab did differently, such as ``script/pod_cgroups.py``
     """
 
     inputs: tuple[str, ...]
@@ -140,10 +143,11 @@ def compare(attempt: Identity, other: Identity) -> IdentityDifference:
 def identify_plan(
     stamp: Stamp, environment: Mapping[str, str | None], edited_scripts: Collection[str] = ()
 ) -> Identity:
-    """Build the Identity of a new measurement from its stamp (the hashes of its inputs) and the facts about its node.
+    """Describe a planned measurement in a form that can be compared with stored measurements.
 
-    The stamp is split into settings, the user's inputs and the lab's own inputs. A node script counts as the user's
-    input if ``edited_scripts`` names it.
+    ``stamp`` has the hashes of the manifests and node scripts, and the settings from cases.toml. ``environment`` has
+    the facts about the node, such as ``{"vcpus": "2"}``. ``edited_scripts`` names the node scripts that the user has
+    edited; a change in any other script is attributed to the lab.
     """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}

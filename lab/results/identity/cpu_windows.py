@@ -1,7 +1,7 @@
-"""Find old results of the cpu stage that this release of the lab would have measured again before accepting them.
+"""Find old results of the cpu stage that are not good enough by today's rules.
 
-The stage measures each pod's CPU time during fixed periods, called windows. This release repeats windows in more cases
-than old releases did, for example if one pod had more CPU steal time than another.
+The stage measures each pod's CPU time during fixed periods, called windows. Today it repeats a window if one pod had
+more CPU steal time than another, for example. Old releases of the lab accepted such a window.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from lab.stages.cpu.observation import group_steal, is_complete
 from lab.stages.cpu.window import compute_steal_difference
 
 _UNEVEN: dict[tuple[Path, str], bool] = {}
-"""The cached results of :func:`had_uneven_steal`, by the attempt's path and start time.
+"""The cached results of :func:`had_uneven_steal`, by the stored measurement's path and start time.
 
-A command asks several times for each attempt, and a stored attempt never changes.
+A command asks several times about each measurement, and a stored measurement never changes.
 """
 
 

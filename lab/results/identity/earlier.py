@@ -28,34 +28,35 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision of the lab that ran bare pod templates, without what a controller would add to the pod."""
+"""Up to this revision of its measuring method, the lab ran pod templates without what a controller adds to a pod."""
 LAST_RETIRED_REVISION = 9
-"""The last revision of the lab that may have edited pods in ways that are now retired.
+"""Up to this revision of its measuring method, the lab may have edited pods in ways that it no longer does.
 
 For example, the lab used to make ``automountServiceAccountToken`` default to false.
 """
 SAME_RENDERING = 13
-"""The first revision of the lab that renders pods the same way as this release.
+"""Since this revision of its measuring method, the lab has rendered pods as it does today.
 
 Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's Pod Security labels.
 """
 COPIES = 14
-"""The first revision of the lab that copies objects, such as ConfigMaps, out of ``kube-*`` namespaces.
+"""Since this revision of its measuring method, the lab has copied objects out of ``kube-*`` namespaces.
 
-The lab runs a pod from ``kube-system``, for example, in another namespace, and the pod needs its ConfigMap there.
+For example, the lab runs a pod from ``kube-system`` in another namespace, so it copies the pod's ConfigMap there.
 """
 
 
 def update_digests(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return a measurement's input hashes (``stored``), with the digest of each unedited manifest brought up to date.
+    """Return a measurement's input hashes, corrected for changes in how the lab renders manifests.
 
-    A new release of the lab can render the same file differently, which changes its digest. That must not look like an
-    edit by the user. ``manifests`` has today's digests, under names such as ``manifest/web``.
+    A new release of the lab can render an unedited file differently, which changes the hash. That must not look like an
+    edit by the user. So for each unedited manifest, the hash in ``stored`` is replaced with today's hash from
+    ``manifests``.
 
-    A manifest counts as unedited if the whole ``manifests/`` folder is unchanged, or if rendering the manifest as the
-    earlier release did gives the stored digest.
+    A manifest counts as unedited if the whole ``manifests/`` folder is unchanged, or if rendering it as the earlier
+    release did gives the stored hash.
     """
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
@@ -110,10 +111,10 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return the recorded inputs of a stored measurement, plus one input that early releases did not record.
+    """Return the recorded inputs of a stored measurement, with a marker added that early releases did not record.
 
-    That input says that the user has set ``busy`` for the competing pod of the cpu stage. It is taken from
-    ``current``, which holds today's inputs of the same experiment.
+    The marker says that the user chose the number of busy processes in the cpu stage's competing pod. It is added to an
+    old cpu measurement only if the experiment's ``current`` inputs have it.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
@@ -123,10 +124,10 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
 def _update_replaced_loads(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return today's digests for the unedited pods whose CPU load an earlier release of the lab replaced.
+    """Return today's manifest hash for each pod of an old cpu measurement that the user has not edited since.
 
-    The cpu stage used to run its own busy loops in every pod, whatever load the user had configured. The stored digest
-    can therefore differ from today's although the user has changed nothing.
+    The cpu stage used to run its own busy loops in every pod, whatever load the user had configured. A pod's stored
+    hash can therefore differ from today's although the user has changed nothing.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}

@@ -1,4 +1,4 @@
-"""Find stored eviction attempts in which the memory hog (the process that fills the node) took too little memory."""
+"""Find old eviction measurements in which the hog, the process that fills the node, took too little memory."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ HOG_OUTPUT = "hog.jsonl"
 
 
 def had_higher_target(attempt: Attempt) -> bool:
-    """Return whether a stored eviction measurement had too high a target for the node's available memory.
+    """Return whether an old eviction measurement left too much memory available, so that the pressure was too weak.
 
-    The lab allocates memory until the node's MemAvailable falls to the target, so a higher target means less pressure.
-    The target was too high if the kubelet saw no shortage although MemAvailable was below the eviction threshold. It
-    also counts as too high if the lab would now choose a clearly lower target, or would find no safe one.
+    The lab allocates memory until the node's MemAvailable falls to a target. The answer is True in these cases:
+
+    * The kubelet saw no shortage, although MemAvailable was below the eviction threshold.
+    * Today's lab would choose a clearly lower target.
+    * Today's lab would find no target that is both safe and low enough.
     """
     for name in attempt.files:
         # The stage's parser reports output that is cut or damaged.

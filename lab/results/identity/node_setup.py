@@ -18,7 +18,7 @@ NodeSetup = Mapping[str, str]
 
 KERNEL = "kernel"
 SERVICES = "services"
-"""The key, in a node setup and in ``Attempt.extra``, that says whether kube-proxy and CoreDNS ran."""
+"""The dictionary key under which a measurement records whether its node ran kube-proxy and CoreDNS."""
 SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were"}
 ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 
@@ -40,7 +40,7 @@ def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: 
 
 
 def read(attempt: Attempt) -> dict[str, str]:
-    """Return the node setup of a stored measurement: the build of the lab's kernel, and whether Services were running.
+    """Return which build of the lab's kernel a stored measurement used, and whether kube-proxy and CoreDNS ran.
 
     An example is ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
     """

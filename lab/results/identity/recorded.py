@@ -1,4 +1,4 @@
-"""Read details of a stored attempt from its raw files, such as its steps and the kubelet's configuration."""
+"""Read details of a stored measurement from its raw files, such as the kubelet's configuration."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ def read_kubelet_config(attempt: Attempt) -> JSON:
 
 
 def read_text(attempt: Attempt, name: str) -> str:
-    """Return the text of an attempt's file, such as ``raw/problem.txt``, or an empty string if it is absent."""
+    """Return the text of a measurement's file, such as ``raw/problem.txt``, or an empty string if it is absent."""
     if name not in attempt.files:
         return ""
     return attempt.read_bytes(name).decode(errors="replace")
 
 
 def read_json(attempt: Attempt, name: str) -> dict[str, Any]:
-    """Return the JSON object in an attempt's file, or an empty dict if the file is absent or malformed.
+    """Return the JSON object in a measurement's file, or an empty dict if the file is absent or malformed.
 
     Reporting a malformed file is left to the stage's parser.
     """

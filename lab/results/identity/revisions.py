@@ -28,22 +28,29 @@ from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 SOURCES = "sources"
 """The key in ``Attempt.extra`` that holds the digest of the experiment's ``manifests/`` (its ``source_digest``)."""
 REVISION = "revision"
-"""The key in ``Attempt.extra`` that holds the lab's revision: the version number of how it measures."""
+"""The key in ``Attempt.extra`` that holds the revision of the lab's measuring method, such as 14.
+
+The revision is a counter that increases when the lab changes how it measures.
+"""
 WRITTEN_LOADS = 10
-"""The first revision of the lab whose cpu stage runs the load that the user wrote, not the lab's own busy loops."""
+"""Since this revision of the measuring method, the cpu stage has run the user's CPU load instead of the lab's own."""
 STEADY_FILES = 10
-"""The first revision of the lab whose eviction stages wait for a steady working set in pods that write files."""
+"""Since this revision of the measuring method, the eviction stages have waited for pods that write files.
+
+The wait ends when the pod's working set stops growing.
+"""
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
-"""Command fragments that identify, in an old attempt, a container that wrote files (``file_mib`` or ``write_mib``)."""
+"""Parts of a container's command which show that the container wrote files. They are looked for in old results."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionChange:
-    """A change in how the lab measures. ``revision`` is the number of the lab's first revision with the change.
+    """A change in how the lab measures, such as adding a DaemonSet's tolerations to its pod.
 
-    ``before`` describes the earlier behaviour, as in "an eviction ended a wait for a restart". ``affects`` returns
-    whether the change would have made a difference to a given stored measurement.
+    ``revision`` is the number of the measuring method that introduced the change. ``before`` describes the earlier
+    behaviour, as in "the pod of a DaemonSet lacked the tolerations". ``affects`` returns whether the change would have
+    made a difference to a given stored measurement.
     """
 
     revision: int
@@ -51,9 +58,9 @@ class RevisionChange:
     before: str
     affects: Callable[[Attempt, Experiment], bool]
     invalidates: bool = False
-    """Whether the earlier behaviour ran the pods differently from how the user wrote them.
+    """Whether the lab, before this change, ran pods differently from how the user wrote them.
 
-    If so, reports warn about an affected measurement, and ``--missing`` repeats that measurement.
+    If so, reports warn about each affected measurement, and ``--missing`` repeats it.
     """
 
 
@@ -124,7 +131,10 @@ def _resizes_memory_limit(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a pod runs a postStart hook. Without real images, the lab removes hooks."""
+    """Return whether any pod of the experiment runs a postStart hook.
+
+    The answer is False if the pods run the lab's busybox image, because the lab then removes their hooks.
+    """
     if not experiment.node.real_images:
         return False
     for name in experiment.pods:
@@ -169,10 +179,10 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old attempt may have applied a LimitRange or ResourceQuota to pods of another namespace.
+    """Return whether an old measurement is known to have applied a LimitRange or quota to the wrong namespace's pods.
 
-    Only the manifests show the pods' original namespaces. The answer is therefore False if the manifests are known to
-    have changed since the measurement.
+    The evidence is in the manifests, which name the pods' original namespaces. If the manifests have changed since the
+    measurement, that evidence is lost and the answer is False.
     """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
@@ -200,8 +210,9 @@ def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
 def _needs_other_pressure(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether a stored eviction measurement needed more or longer memory pressure than the lab applied.
 
-    Earlier releases of the lab always left 1000 MiB available, for at most four minutes. That does not suit a low
-    eviction threshold, or a soft threshold with a grace period of four minutes or more.
+    Earlier releases of the lab filled the node until 1000 MiB remained, and held that level for at most four minutes.
+    That is not enough for a low eviction threshold, or for a soft threshold with a grace period of four minutes or
+    more.
     """
     if attempt.stage not in EVICTION_STAGES:
         return False
@@ -238,10 +249,10 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the recorded container statuses of the pods that a step awaited in ``state``.
+    """Return the recorded container statuses of each pod for which the experiment waited until it reached ``state``.
 
-    For example, if a step waited for ``pod web Running``, the state ``Running`` gives every recorded status of the
-    containers of ``web``.
+    For example, if the experiment waited for ``pod web Running``, the state ``Running`` gives every recorded status of
+    the containers of ``web``.
     """
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
@@ -260,10 +271,10 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 
 
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a step may have kept waiting for ``pod NAME Running`` although the pod was already Running.
+    """Return whether an old measurement may have kept waiting for ``pod NAME Running`` after the pod was Running.
 
-    Earlier releases of the lab also waited for the pod to be Ready. With the lab's busybox image, that made a
-    difference only if one of the pod's containers had terminated.
+    Earlier releases of the lab also waited for the pod to be Ready. A pod with the lab's busybox image has no probes,
+    so it can be Running without being Ready only if one of its containers has terminated.
     """
     if experiment.node.real_images:
         return False
@@ -281,10 +292,10 @@ def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a step of a stored measurement may have failed by waiting in vain for a pod to settle.
+    """Return whether an old measurement may have timed out while waiting for a pod status that could never come.
 
     Earlier releases of the lab waited until the deadline if a Running pod had a terminated container, or had no
-    ``metadata.generation``.
+    ``metadata.generation``. This function looks for such a pod in the output of the failed step.
     """
     for name in attempt.files:
         if attempt.stage == "steps" and name.endswith("-problem.txt"):
@@ -489,7 +500,7 @@ def _describe_unknown(revision: int) -> RevisionChange:
 
 
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[RevisionChange, ...]:
-    """Return the changes in how the lab measures that came after an attempt and would have affected it."""
+    """Return the later changes to the lab's measuring method that would have affected a stored measurement."""
     revision = find_revision(attempt)
     if revision > CURRENT:
         return (_describe_unknown(revision),)

@@ -1,6 +1,6 @@
-"""Find stored measurements in which an earlier release of the lab gave a pod other surroundings than a cluster would.
+"""Find old measurements in which the wrong Kubernetes objects applied to a pod, through a fault of the lab.
 
-For example, a LimitRange from another namespace applied to the pod, or a ConfigMap was missing.
+For example, a LimitRange from another namespace applied to the pod, or the pod's ConfigMap was missing.
 """
 
 from __future__ import annotations
@@ -87,14 +87,14 @@ def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_exposed(attempt: Attempt) -> list[str]:
-    """Return which of the lab's own pods, ``probe`` and ``neighbour``, an old attempt ran in the user's namespace."""
+    """Return which of the lab's own pods, ``probe`` and ``neighbour``, an old run created in the user's namespace."""
     return [name for name in ("probe", "neighbour") if f"manifest/{name}" in attempt.stamp.inputs]
 
 
 def _list_rejections(attempt: Attempt) -> list[str]:
-    """Return the texts of a measurement's raw files that would quote the API server's rejection of a pod.
+    """Return the texts of a measurement's ``problem.txt`` and ``admission-*`` files.
 
-    One file says why the stage failed, and the others record the admission of each pod.
+    If the API server rejected a pod, its message is in one of these texts.
     """
     names = [name for name in attempt.files if name.startswith((f"raw/{PROBLEM}", f"raw/{ADMISSION_PREFIX}"))]
     return [recorded.read_text(attempt, name) for name in names]
