@@ -37,7 +37,7 @@ class CellRun:
         """The name of the current stage, or "install" before the first one."""
         self.is_kept = False
         self.has_aborted = False
-        """Whether an error ended the cell, so that its cluster may not work."""
+        """Whether an error ended the measurement on this node. If so, the cluster may be broken."""
         self.applied: dict[tuple[str, str], set[str]] = {}
         self.admissions: dict[str, str] = {}
         self._durations_s: dict[str, float] = {}

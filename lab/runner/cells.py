@@ -54,10 +54,10 @@ def require_all_items(versions: str) -> None:
 
 
 def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
-    """Combine the feature gates of ``--gate`` (``common``) with the gates of one ``--gate-leg`` (``overrides``).
+    """Combine the feature gates for all versions (``common``) with the gates for one version (``overrides``).
 
-    The overrides take precedence: ``NAME=false`` replaces ``NAME=true``, and ``NAME=false@kubelet`` overrides it for
-    the kubelet only.
+    The overrides take precedence. If ``common`` has ``NAME=true``, the override ``NAME=false`` turns the gate off in
+    all components, and ``NAME=false@kubelet`` turns it off only in the kubelet.
     """
     replaced = {gate.name for gate in overrides if gate.component is None}
     kept = [gate for gate in common if gate.name not in replaced]

@@ -52,7 +52,7 @@ It is long enough to ignore the short bursts of the run's own control plane and 
 """
 FULL_SHARE = 0.95
 FULL_S = 60.0
-"""The seconds for which a pinned node must saturate its core before the node gets all CPUs back.
+"""A node's virtual machine is unpinned from its host core after it has saturated that core for this many seconds.
 
 This is much shorter than the lab's timeout for pods, so that the node is unpinned before a wait for pods fails.
 """

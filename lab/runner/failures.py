@@ -23,7 +23,7 @@ class CellFailure:
     stops_run: bool = False
     """Whether this error, such as a full disk, kept the run from starting any further node."""
     is_build: bool = False
-    """Whether the machine could not build the image or the kernel of its nodes."""
+    """Whether the error is a failed build of the disk image or the kernel from which local nodes boot."""
 
 
 OnFailure = Callable[[CellFailure], None]

@@ -23,7 +23,7 @@ SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
-"""The item about AppArmor in the message that lists what a cluster lacks when it stays running (``--keep``).
+"""With ``--keep``, the lab tells the user what the cluster lacks. This is the item about AppArmor.
 
 The lab's own kernel is built without AppArmor. Debian's kernel has AppArmor, but containerd also needs apparmor_parser,
 which the node image lacks.
@@ -36,8 +36,8 @@ NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
     """Prepare a cluster to be handed over to the user (``--keep``), and return a sentence on what the cluster lacks.
 
-    ``is_for_work`` is false if the cluster is kept only to inspect a failure; the kubelet is then not restarted.
-    ``missing_services`` says why kube-proxy and CoreDNS cannot run, and is empty if they can.
+    With ``is_for_work``, the kubelet is restarted with settings for ordinary use. Pass False to preserve a failure for
+    inspection. ``missing_services`` says why kube-proxy and CoreDNS cannot run, and is empty if they can.
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
@@ -95,9 +95,10 @@ def check_reachable(cluster: Cluster) -> None:
 
 
 def describe_failed_hand_over(lab: Lab) -> str:
-    """Return the message for a failed hand-over: the lab could not prepare a cluster for the user (``--keep``).
+    """Return the message that the lab could not prepare a cluster for the user's own work (``--keep``).
 
-    With ``--real-images``, the message also warns that new pods might be able to get access to the node.
+    With ``--real-images``, that preparation installs a policy against pods with access to the node. The message then
+    warns that the policy may be missing.
     """
     if lab.experiment.node.real_images:
         return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"

@@ -102,7 +102,7 @@ class Lab:
         )
 
     def fetch_images(self, plan: Plan) -> Images:
-        """Return the container images to load on a node: the experiment's images and ``plan.kept_images``."""
+        """Return the container images to load on a node: the experiment's, and any for the user's work (``--keep``)."""
         return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:

@@ -169,7 +169,7 @@ def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
 
 @contextmanager
 def _confine(node: Node, run: CellRun) -> Iterator[None]:
-    """Pin the node to its reserved core, if it has one, and unpin it when the ``with`` block ends.
+    """Pin the node's virtual machine to the host core reserved for it, if any, until the ``with`` block ends.
 
     The node needs all CPUs afterwards, when the lab diagnoses a timeout or the user works in the cluster (``--keep``).
     """
@@ -282,9 +282,10 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise ``error``, or only print it if an earlier error has already ended the measurement.
+    """Raise an ``error`` that occurred while the lab prepared a node for the user (``--keep``).
 
-    ``error`` occurred while the lab prepared a node for the user (``--keep``). Raising it would hide any earlier error.
+    If an earlier error has already ended the measurement, only print ``error``, so that it does not hide the earlier
+    one.
     """
     if not run.has_aborted:
         raise error

@@ -36,8 +36,8 @@ class Pause:
 class PauseDetector:
     """Detects that the lab or its node stood still, by sampling the clocks and the state of the node's processes.
 
-    ``outages_s`` lists the duration of each SSH outage, and the connection appends to that list during the stage. Omit
-    it if outages do not count as pauses.
+    To count SSH outages as pauses too, pass ``outages_s``: the live list to which the connection appends the duration
+    of each outage.
     """
 
     def __init__(self, cluster: Cluster, outages_s: Sequence[float] = ()) -> None:
@@ -53,9 +53,9 @@ class PauseDetector:
         self._earlier_outages = len(outages_s)
 
     def finish(self) -> None:
-        """Take a last sample, and add the pauses from stopped node processes and SSH outages to ``pauses``.
+        """Complete the list of pauses when the stage ends, adding SSH outages and time spent stopped by SIGSTOP.
 
-        The sample is needed because, after a pause, the stage can end before the monitor thread wakes up.
+        The clocks are checked once more, because after a pause the stage can end before the monitor thread wakes up.
         """
         self.sample()
         self._add("a process of the node was stopped", self._stopped_s)
