@@ -78,12 +78,12 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
     """Return the names of the stages that run if the command line selects none.
 
-    These are the stages under ``[stages]`` in cases.toml. If there are none, the list starts with ``claimed``, the
-    stages that CLAIM.md refers to. It ends with the first of these that applies:
+    If cases.toml lists stages under ``[stages]``, exactly those run. Otherwise the stages in ``claimed`` run, which are
+    those that CLAIM.md refers to, together with a default:
 
     * ``steps``, if the experiment has steps;
-    * ``watch``, if the experiment uses real images;
-    * ``class`` and ``kernel``.
+    * or else ``watch``, if the experiment uses real images;
+    * or else ``class`` and ``kernel``.
     """
     if experiment.stages:
         return list(experiment.stages)

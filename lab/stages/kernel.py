@@ -34,9 +34,12 @@ ALL_PODS = "kubepods.slice"
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
 """The default contents of the cgroup files that the kubelet sets only with optional features, such as MemoryQoS."""
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
-"""Like ``POD_DEFAULTS``, but for a container's cgroup, where ``memory.swap.max`` is 0 under `NoSwap`."""
+"""The contents of a container's cgroup files, such as ``memory.high``, if no optional kubelet feature sets them.
+
+``memory.swap.max`` has two such values, because it is 0 under `NoSwap`.
+"""
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
-"""Hooks that save the view from inside containers: Downward API variables, memory volumes and file write results."""
+"""The functions that save what containers see from inside, such as Downward API variables and memory volumes."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
@@ -62,7 +65,7 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name.
 
-    If cases.toml asks the stage to read extra cgroup files, the entry ``files`` names them.
+    If cases.toml lists extra cgroup files to read, the result also has their names, under the key ``files``.
     """
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
@@ -151,8 +154,8 @@ def _iter_files(
 ) -> Iterator[Entry]:
     """Yield a table entry for each file of a cgroup.
 
-    ``tone`` highlights the files that depend on the QoS class, except those listed in ``independent``. A report may
-    omit a file that has one of its ``defaults``, such as ``max`` for ``memory.high``.
+    ``tone`` is the highlighting for the files that depend on the QoS class; the files in ``independent`` get none. If a
+    file's content is in ``defaults``, such as ``max`` for ``memory.high``, its entry is marked as uninteresting.
     """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label

@@ -1,4 +1,4 @@
-"""The class stage: read each pod's QoS class from its status and its cgroup path, and its ``spec.resources``."""
+"""The class stage: read each pod's QoS class from both its status and its cgroup path. Also read ``spec.resources``."""
 
 from __future__ import annotations
 

@@ -38,7 +38,10 @@ POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": Fals
 DEFAULT_QUOTA = "no-besteffort"
 DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
 PLAN = "plan.json"
-"""The result file with the order in which the pods were submitted. Absent if only the lab's default quota applies."""
+"""The output file with the order in which the pods were submitted, which matters if a quota can fill up.
+
+The lab's default quota admits the same pods in any order, so the file is absent if that is the only quota.
+"""
 MODES = ("dry_run", "create")
 
 pods = partial(Experiment.select_pods, stage="quota")
@@ -209,7 +212,7 @@ def _read_plan(raw: Raw) -> JSON:
 
 
 def _parse_quotas(text: str) -> dict[str, JSON]:
-    """Return the ``spec`` of the quotas that take part in admission, by name."""
+    """Return the ``spec`` of each ResourceQuota, by name. Like admission, skip a quota that has no status yet."""
     quotas = _list_items(json.loads(text))
     return {quota["metadata"]["name"]: quota["spec"] for quota in quotas if _is_counted(quota)}
 

@@ -23,7 +23,7 @@ _NOT_FIELDS_OF_THE_POD = ("label", "load", "name", "template")
 
 
 def validate(stage: Stage, experiment: Experiment) -> None:
-    """Raise UsageError for a pod that the stage cannot measure, such as one named like the lab's ``critical`` pod."""
+    """Raise UsageError for a pod that the stage cannot measure, such as one whose name the lab uses for its own pod."""
     for name in stage.use.companions(experiment):
         if name in HELPERS and name in experiment.pods:
             subject = experiment.cases[name].origin or f"cases.{name}"
@@ -67,10 +67,13 @@ def list_substitutions(stage: Stage, experiment: Experiment) -> list[str]:
 
 
 def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experiment: Experiment) -> list[str]:
-    """Return warnings about pods that the experiment defines but that none of ``stages`` uses.
+    """Return warnings about pods that the experiment defines but does not measure.
 
-    ``planned`` are the stages that are about to run. There is also a warning if one of those picks only some of the
-    pods by default, and the user has not said which pods it should run.
+    ``stages`` has all of the experiment's stages, and ``planned`` has those that are about to run. There are two kinds
+    of warning:
+
+    * No stage uses a pod.
+    * A planned stage leaves out a pod by default, as ``eviction`` leaves out pods that allocate no memory.
     """
     lines = []
     unused = list(experiment.pods)

@@ -65,12 +65,13 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """Whether each claim in CLAIM.md keeps its verdict, with a warning, where the disturbance would make it UNKNOWN.
+    """If True, a verdict that the disturbance (such as CPU steal time) puts in doubt only gets a warning.
 
-    This is true for results that were measured before the lab accounted for disturbances.
+    Normally such a verdict becomes UNKNOWN. The exception is for results from before the lab accounted for
+    disturbances.
     """
     is_severe: bool = False
-    """Whether the disturbance is so large that a claim in CLAIM.md gets a warning even if its verdict is certain."""
+    """Whether the disturbance, such as CPU steal time, is so large that even unaffected verdicts get a warning."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,7 +92,7 @@ class Stage(StagePods, Generic[ObservationT]):
     scripts: tuple[str, ...]
     """The files of ``node-scripts/`` that the stage runs. Their hashes are stored with each result."""
     manifests: Callable[[Experiment], dict[str, str]]
-    """Returns the YAML of everything that the stage applies, by name. The hashes are stored with each result."""
+    """Returns the YAML of everything that the stage applies, by name. A hash of each text is stored with the result."""
     collect: Callable[[StageContext], None]
     """Measures on the node and saves the raw output. No other function of a stage does I/O."""
     parse: Callable[[Raw], ObservationT]
@@ -105,7 +106,7 @@ class Stage(StagePods, Generic[ObservationT]):
     tables: Callable[[ObservationT, Labels], list[Table]]
     """Returns the tables of the values measured on one Kubernetes version, for all reports. It never raises."""
     notes: Callable[[ObservationT, Labels], list[str]]
-    """Returns the notes below the stage's tables, for example on a value that no formula explains. It never raises."""
+    """Returns the notes below the stage's tables, such as why the API server refused a pod. It never raises."""
     seconds: Callable[[Experiment, Options], float]
     """Estimates how many seconds ``collect`` takes, for the plan of a run."""
 
@@ -128,9 +129,10 @@ class Stage(StagePods, Generic[ObservationT]):
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
     """Returns further notes, such as the formula used. They appear in the summary, but not at the end of a run."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
-    """Returns tables of the values that CLAIM.md mentions. It replaces ``tables`` if a stage has too many values.
+    """An alternative to ``tables`` for a stage with too many values to show: returns only those that CLAIM.md uses.
 
-    The third argument is the set of words in the stage's claims, such as ``oom_score_adj``.
+    If a stage sets this function, reports call it instead of ``tables``. Its third argument has the identifiers that
+    occur in the stage's claims, such as ``oom_score_adj``.
     """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     """Draws the stage's chart. Without it, the chart shows the first table."""
@@ -139,19 +141,18 @@ class Stage(StagePods, Generic[ObservationT]):
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
     """Returns a clause that says why some measured values are None, or an empty string if the cause is unknown."""
     describe_disturbance: Callable[[ObservationT], str] = lambda observation: ""
-    """Returns a clause on an outside influence that changed the values, such as CPU steal time, or an empty string."""
+    """Returns a short text on what disturbed the measurement, such as "CPU steal time was 15%", or an empty string."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
-    """Returns the outside influence on the measurement, such as CPU steal time, or None if there was none.
+    """Returns estimates of what the stage would have measured without a disturbance such as CPU steal time.
 
-    The :class:`Disturbance` lists the values that an undisturbed node might have given. The claims in CLAIM.md are
-    checked on those values too.
+    The claims in CLAIM.md are checked on those estimates too. The function returns None if there was no disturbance.
     """
 
     # Scheduling: when and where the stage runs, and whether it has to run again.
     quiet: bool = False
     """Whether the stage needs the lab's machine for itself. Other local nodes then wait while the stage measures."""
     max_other_cores: float = MAX_OTHER_WORK
-    """How many CPU cores unrelated programs may use on the lab's machine while a stage with ``quiet=True`` measures.
+    """For a stage that needs an idle machine: how many CPU cores unrelated programs may use during a measurement.
 
     The limit rises by half a core for each core that the node does not need. For example, with ``max_other_cores=0.1``
     and two spare cores, the limit is 1.1 cores.
@@ -163,10 +164,10 @@ class Stage(StagePods, Generic[ObservationT]):
     needs_connection: bool = False
     """Whether the stage needs an unbroken connection to the node. If so, an SSH outage invalidates the measurement."""
     checkpoint: str = ""
-    """The name of the raw output file after which an interrupted measurement is worth keeping.
+    """The name of an output file. Once the stage has saved this file, its output is worth keeping if interrupted.
 
-    Ctrl-C or a node fault normally discards a measurement. If the stage has already saved this file, the lab keeps the
-    measurement and marks it as failed.
+    Ctrl-C or a node fault normally discards a measurement. If the file exists, the lab keeps the measurement and marks
+    it as failed.
     """
     is_final: Callable[[ObservationT], bool] = lambda observation: False
     """Returns whether an incomplete measurement is final, because measuring again would not fill its gaps.

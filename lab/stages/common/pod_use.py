@@ -16,26 +16,29 @@ from lab.experiment.substitution.decisions import Decision
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Addition:
-    """Something that the lab adds to an experiment and that affects measured values, such as the lab's default quota.
+    """Something that the lab adds to an experiment and that affects measured values, such as its default quota.
 
-    A claim in CLAIM.md that reads an affected value gets a warning. ``decision.values`` names the affected values.
-    ``pods`` and ``steps`` say where they are affected, and ``steps=None`` means in every step of the experiment.
+    If a prediction in CLAIM.md uses an affected value, its verdict gets a warning. These fields say what is affected:
+
+    * ``decision``: the names of the values, such as a quota's ``answer``, and the text of the warning
+    * ``pods``: the names of the pods
+    * ``steps``: the names of the ``[[steps]]`` in cases.toml, or None for all of them
     """
 
     decision: Decision
     pods: Collection[str]
     steps: Collection[str] | None = None
     evictions: int = 0
-    """How many pods are evicted because the lab fills the node's memory on purpose.
+    """The number of pods that are evicted because the lab fills the node's memory on purpose.
 
-    A claim in CLAIM.md that lists all these pods tests only the eviction order, which is the kubelet's choice. Such a
-    claim gets no warning that the lab caused the evictions.
+    A prediction about evictions normally gets a warning that the lab caused them. A prediction that lists this many
+    pods gets none: it is about the order of the evictions, which the kubelet alone decides.
     """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Absence:
-    """The reason why a pod took no part in a step of an experiment, such as "it had been deleted"."""
+    """Why a pod was not running at some point of an experiment, such as "it had been deleted"."""
 
     reason: str
     is_unstarted: bool = False
@@ -43,21 +46,25 @@ class Absence:
 
 
 Absences = Mapping[str, Mapping[str, Absence]]
-"""Why pods took no part in steps, by step name and then pod name. A step that stored no output has no entry."""
+"""Why pods were not running at each step of an experiment, by step name and then pod name.
+
+A step is an entry of ``[[steps]]`` in cases.toml, such as resizing a pod. An example of a reason is "it had been
+deleted". A step that stored no output has no entry.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodUse:
     """How a stage selects, changes and names the pods that it measures.
 
-    The ``read_*`` functions take the raw output of an attempt (one stored measurement of a stage). They do not see the
-    current experiment.
+    The functions named ``read_*`` describe a stored measurement. They get its raw output instead of the experiment,
+    whose files may have been edited since.
     """
 
     settings: tuple[str, ...] = ()
     """The keys that the stage reads under ``[stages.NAME]`` in cases.toml, such as ``("pods", "objects")``.
 
-    If this is empty, the stage has to validate its settings and pods itself.
+    The lab warns about any other key there, and checks the stage's pods. An empty tuple turns these checks off.
     """
     pod_list: str = "stages.{stage}.pods"
     """The key of cases.toml that lists the stage's pods, for messages. ``{stage}`` stands for the stage's name."""
@@ -66,34 +73,46 @@ class PodUse:
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
     """Returns the settings that the stage imposes on the named pod, such as ``{"scheduled": False}``."""
     needs_running_pods: bool = False
-    """Whether the stage's pods must run in the lab's namespace. If so, ``scheduled = false`` is a usage error."""
+    """Whether the stage can measure only pods that are running, as the cpu stage does.
+
+    If so, cases.toml may not leave a pod unscheduled, or put it in a namespace other than ``lab``.
+    """
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
     """Returns a warning for each setting of cases.toml that the stage may not honour, such as ``evictionSoft``."""
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the pods that run without being measured, such as the busy pod that competes for CPU in the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
-    """Returns the names by which CLAIM.md refers to the measured pods. The default is ``Stage.pods``."""
+    """Returns the names by which CLAIM.md refers to the measured pods. If None, CLAIM.md uses the pods' own names."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns the spelling that a claim in CLAIM.md must use for a pod in a list, such as the eviction ranking.
+    """Returns the name under which a pod appears in a measured list, such as ``kube-system/dns`` for the pod ``dns``.
 
-    For example, the kubelet's ranking spells the pod ``dns`` as ``kube-system/dns``. The arguments are the experiment,
-    the name as the claim has it, and the list's name. None means that the list has no special spelling.
+    `lab plan` uses this to correct a pod name in CLAIM.md. The arguments are the experiment, the name as CLAIM.md has
+    it, and the name of the list. The function returns None if the list uses ordinary pod names.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
     """Returns the containers in a stored measurement, spelt as in the list ``killed_containers``: ``web/app``."""
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
-    """Returns why pods took no part in steps of a stored measurement, by step name and then pod name."""
+    """Returns why pods were not running during a stored measurement, such as "it had been deleted".
+
+    The result has an entry for each of the experiment's ``[[steps]]``, and within it for each such pod.
+    """
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
-    """Returns the lab's additions that will affect measured values, such as its default quota, for `lab plan`."""
+    """Returns what the lab will add to the user's experiment, such as a default quota, if that affects the results.
+
+    `lab plan` warns about each prediction in CLAIM.md that would be affected.
+    """
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
-    """Returns the lab's additions that affected a stored measurement, such as its default quota, for warnings."""
+    """Returns what the lab added to the user's experiment in a stored measurement, such as a default quota.
+
+    Reports put a warning on each verdict that such an addition affected.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StagePods:
-    """The part of a stage that says which pods it runs."""
+    """The base class of ``Stage``. It has the stage's name, and the functions that list the stage's pods."""
 
     name: str
     pods: Callable[[Experiment], tuple[str, ...]]

@@ -18,9 +18,9 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""A key in a cpu result's stored inputs. It is present if the user set ``busy`` for the competing pod in cases.toml.
+"""A marker in a cpu result's stored inputs: the user chose how many busy processes the competing pod runs.
 
-The pod's manifest cannot show this, because the user's number of busy processes may equal the default.
+Without the marker, the lab could not tell a user's ``busy = 2`` in cases.toml from its own default of 2.
 """
 
 
@@ -71,8 +71,9 @@ def choose_default(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) ->
 def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> dict[str, Any]:
     """Return the settings for what a pod's first container does in the cpu stage, such as ``{"busy": 1}``.
 
-    The settings come from cases.toml, with two changes. A pod without busy processes gets the default number.
-    ``lives_s`` (the container's lifetime) is reset, so that the container does not exit during a measurement.
+    The settings come from cases.toml, with two changes. If the user has set no busy processes, the stage adds its
+    default number of them. If the user has limited the container's lifetime (``lives_s``), the limit is removed, so
+    that the container does not exit during a measurement.
     """
     case = experiment.cases[name]
     load = {key: getattr(case, key) for key in Load.__struct_fields__ if getattr(case, key) != getattr(Load(), key)}
@@ -84,7 +85,7 @@ def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> di
 
 
 def is_default(experiment: Experiment, name: str, cpus: int) -> bool:
-    """Return whether a pod runs only the default number of busy processes, and has no other task from cases.toml."""
+    """Return whether a pod runs only the stage's default busy loops, and nothing else, like allocating memory."""
     default = choose_default(experiment, name, cpus)
     return choose_load(experiment, name, cpus) == {"busy": default} and count_written(experiment, name) <= default
 
@@ -97,10 +98,10 @@ def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
 
 
 def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
-    """Return the ``Demand`` for measuring pod ``name``: how many busy processes it and the competing pod must run.
+    """Return what a valid measurement of pod ``name`` requires, such as the number of busy processes in each pod.
 
-    ``pods`` maps pod names to the specs that the API server stored. Those specs show whether a LimitRange gave the
-    competing pod a CPU limit, in which case the node may have idle CPUs.
+    Normally it also requires that no CPU is idle. That is waived if the competing pod has a CPU limit, for example. The
+    limit may come from a LimitRange, so ``pods`` has the specs that the API server stored, by pod name.
     """
     neighbour = select_neighbour(experiment)
     processes = count_processes(experiment, neighbour, cpus)

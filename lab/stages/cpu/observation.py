@@ -106,9 +106,10 @@ def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
 
 
 def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
-    """Find the stored CPU measurements of a pod in repetition number ``pair``, and map each try's number to its label.
+    """Return the file name labels of a pod's CPU measurements in one repetition, by the number of the try.
 
-    For example, the file ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
+    A measurement is tried again if it was invalid. ``pair`` is the repetition's number. For example, the file
+    ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
     """
     pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
@@ -117,7 +118,10 @@ def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ValidWindow:
-    """A valid CPU measurement of a pod. ``source`` locates its ``cores``, as in ``window-1-web-2.jsonl:24``."""
+    """A valid measurement of a pod's CPU usage, such as 0.5 ``cores``.
+
+    ``source`` is the file and line from which the usage was read, such as ``window-1-web-2.jsonl:24``.
+    """
 
     pod: str
     cores: float
@@ -128,8 +132,8 @@ class ValidWindow:
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
     """Return one valid CPU measurement, or None, for each (repetition, pod) in ``shares.turns``.
 
-    If there are several, the one with the least CPU steal time is selected. For results from earlier versions of the
-    lab, the last one is selected.
+    If there are several, the one with the least CPU steal time is selected. In results from old releases of the lab,
+    the most recent measurement is selected instead.
     """
     valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:

@@ -1,4 +1,4 @@
-"""End a CPU measurement early once other programs on this machine have used so much CPU that it cannot be valid."""
+"""Abort a CPU measurement as soon as the load of other programs on this machine has made it invalid."""
 
 from __future__ import annotations
 

@@ -1,8 +1,10 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour pod, one pod at a time.
 
-A *window* is one period in which one pod is measured. A *pair* is one repetition, with a window for every pod. The
-order of the pods alternates between repetitions, or is random. Invalid windows are repeated at the end. A pod's windows
-are also repeated if it had much more CPU steal time than another pod.
+A *window* is one period in which one pod is measured. Each repetition has a window for every pod. The code calls a
+repetition a *pair*, because it usually compares two pods.
+
+The order of the pods alternates between repetitions, or is random. Invalid windows are repeated at the end. A pod's
+windows are also repeated if it had much more CPU steal time than another pod.
 """
 
 from __future__ import annotations
@@ -57,9 +59,9 @@ from lab.stages.cpu.window import (
 TRIES = 3
 """The most tries at measuring a pod in one repetition. A try that fails because this machine is busy does not count."""
 LOWEST_STEAL_LIMIT = 0.2
-"""The largest fraction of CPU steal time that a valid measurement may have on a node with six or more CPUs.
+"""A CPU measurement with up to this fraction of steal time is acceptable on any node.
 
-Smaller nodes are allowed more steal time.
+Nodes with fewer than six CPUs have a higher limit.
 """
 EVEN_STEAL = 0.05
 """A pod is measured again if its median fraction of CPU steal time exceeds another pod's by more than this."""
@@ -80,21 +82,21 @@ class Validity(enum.Enum):
 
     VALID = enum.auto()
     SPOILED = enum.auto()
-    """Other programs on this machine used too much CPU. The lost time counts against the run's limit on waiting.
+    """The measurement is invalid because other programs on this machine used too much CPU.
 
-    The measurement does not count against ``TRIES``.
+    It is repeated as often as necessary, until the run has lost ten minutes to such disturbances.
     """
     CROWDED = enum.auto()
-    """A local node had too much CPU steal time, although other programs on this machine were within their limit.
+    """The measurement is invalid because a local node had too much CPU steal time, and no busy program explains it.
 
-    The measurement does not count against ``TRIES``.
+    It is repeated as often as necessary, until the run has lost ten minutes to such disturbances.
     """
     INVALID = enum.auto()
 
 
 @dataclass(frozen=True, slots=True)
 class WindowResult:
-    """The outcome of one CPU measurement: ``reasons`` if it is invalid, or its ``steal`` fraction if it is valid."""
+    """Whether one CPU measurement was valid, with its fraction of CPU steal time if so, or the ``reasons`` if not."""
 
     validity: Validity
     reasons: tuple[str, ...] = ()
@@ -105,8 +107,9 @@ class WindowResult:
 class Turn:
     """The task of measuring one pod in one repetition, which can take several tries.
 
-    ``pair`` is the number of the repetition. ``windows`` is the number of tries so far. ``failures`` is the number of
-    tries that count against the limit, ``TRIES``.
+    * ``pair``: which repetition this is, starting at 1
+    * ``windows``: how many tries have been made
+    * ``failures``: how many of those count against the limit, ``TRIES``; a try that fails on a busy machine does not
     """
 
     pair: int
@@ -161,7 +164,7 @@ def _compute_request(experiment: Experiment, name: str) -> Fraction:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML, by name, of the measured pods, the competing pod, the ``critical`` pod and other objects."""
+    """Return the YAML of everything that the cpu stage applies, such as the measured pods and their competitor."""
     names = (select_neighbour(experiment), *select_pods(experiment))
     pods = {name: experiment.render(name, **loads.choose_load(experiment, name)) for name in names}
     return pods | experiment.render_stage("cpu", "critical", "namespace")
@@ -255,7 +258,7 @@ def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
 
 
 def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
-    """Log why a CPU measurement was invalid, and that such measurements will be repeated.
+    """Tell the user that a CPU measurement was invalid and will be repeated, and give the reason.
 
     Without this message, the user would not notice when a short burst of load on this machine causes a repeat.
     """
@@ -395,7 +398,8 @@ def _run_window(
 def _compute_max_steal(cpus: int) -> float:
     """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus`` CPUs.
 
-    The limit includes the allowance for other programs on this machine, because the node sees their load as steal time.
+    Other programs on the host may use up to 0.6 cores. The node sees their load as steal time, so the limit allows for
+    it.
     """
     return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)
 

@@ -1,7 +1,7 @@
 """Estimate how much CPU the pods would have received without steal time.
 
 Some kernels count stolen time as part of a pod's CPU usage, and others do not. The lab therefore checks each claim in
-CLAIM.md against both the measured usage and the estimate. Different verdicts normally make the claim UNKNOWN.
+CLAIM.md against both the measured usage and the estimate. A claim that passes one check and fails the other is UNKNOWN.
 """
 
 from __future__ import annotations
@@ -16,9 +16,12 @@ from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
 UNEVEN_SHARE = 0.1
-"""How far a pod's CPU steal time is assumed to deviate from the node's, as a fraction. Only the node's is measured."""
+"""The assumed relative error of a pod's CPU steal time, which the lab can measure only for the whole node.
+
+For example, if the node has 20 % steal time, a pod is assumed to have 18 % to 22 %.
+"""
 LEAST_MARGIN = 0.002
-"""The smallest relative error assumed when a pod's cores are corrected for steal time. It covers counter rounding."""
+"""The minimum relative margin of error for a pod's estimated CPU usage. It covers rounding in the kernel's counters."""
 NOTABLE_STEAL = 0.05
 """Reports mention CPU steal time beside the pods' CPU usage if it reaches this fraction."""
 
@@ -50,7 +53,8 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
     """Return a copy of ``shares`` with each pod's stolen CPU time restored: 0.51 cores at 15 % steal become 0.60.
 
-    A margin of error is then added for the pods in ``raised``, and subtracted for the pods in ``lowered``.
+    The estimate is uncertain, so the caller tries its extremes. Pods in ``raised`` get the upper bound of the estimate,
+    and pods in ``lowered`` get the lower bound.
     """
     directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
     windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]

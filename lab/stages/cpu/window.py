@@ -29,33 +29,39 @@ MIN_BUSY = 0.95
 MIN_RUNNING = 0.95
 """In a valid CPU measurement, at least this fraction of the samples show all of a pod's busy processes runnable."""
 MAX_STEAL = 0.1
-"""The largest fraction of CPU steal time in a valid measurement, unless another limit was stored with it.
+"""The default limit on the fraction of CPU steal time in a valid measurement. Newer results store their own limit.
 
 Under KVM, steal time includes the time that the node waits for the lab's own control plane.
 """
 MAX_STEAL_DIFFERENCE = 0.1
-"""If the pods' fractions of CPU steal time differ by more than this, the claims in CLAIM.md on CPU get a warning.
+"""If the pods' fractions of CPU steal time differ by more than this, the verdicts of the cpu stage get a warning.
 
-Results store this limit from revision 7 of the lab's measuring method on.
+Each new result stores this limit with its output.
 """
 MAX_OUTSIDE_PODS = 0.5
 """The most cores that a remote node may use outside its pods during a valid CPU measurement."""
 MAX_OTHER_PODS = 0.02
-"""The most cores that other pods may use together in a valid CPU measurement, besides the two competing pods."""
+"""The most cores that all bystander pods together may use during a valid CPU measurement.
+
+A bystander is any pod except the measured one and its busy neighbour.
+"""
 MAX_GAP = 2.0
 """The longest gap between two samples of a valid CPU measurement, as a multiple of the sampling interval."""
 
 LIMITS = ("max_outside_pods", "max_other_cores")
-"""The keys in ``controller-*.json`` for a CPU measurement's limits, which are passed to :func:`find_problems`."""
+"""The JSON keys under which a CPU measurement stores how much background load it may have and still be valid."""
 GIVEN_UP = "given_up_at_other_cores"
-"""The key in ``controller-*.json`` that marks a CPU measurement as ended early because this machine was busy.
+"""The JSON key that marks a stored CPU measurement as ended early because this machine was busy.
 
 Its value is the number of cores that other programs used.
 """
 STEAL_DIFFERENCE = "max_steal_difference"
-"""The key under which ``controller-*.json`` stores ``MAX_STEAL_DIFFERENCE``, the limit on unequal CPU steal time."""
+"""The JSON key under which a CPU measurement stores by how much the steal time of two pods may differ."""
 DEMAND = "demand"
-"""The key in ``controller-*.json`` for how many busy processes each pod should run. Older results lack it."""
+"""The JSON key under which a CPU measurement stores how many busy processes each pod should run.
+
+Old results lack it.
+"""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
@@ -63,10 +69,12 @@ USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 class WindowUsage:
     """The CPU usage in one window, a period in which a pod is measured next to a busy neighbour pod.
 
-    ``cores`` maps cgroups such as ``target-pod`` to their usage, or to None if a counter is missing. ``line`` is the
-    line of the last sample in ``window-*.jsonl``. ``busy`` and ``steal`` are fractions of the node's CPU time.
-    ``running`` has, for each pod, the fraction of samples in which its busy processes were all runnable.
-    ``outside_pods`` is the cores that the node used for anything but pods.
+    * ``cores``: the usage of each cgroup, such as ``target-pod``; None if a counter is missing
+    * ``line``: the line number of the last sample in ``window-*.jsonl``
+    * ``busy``: the node's CPU utilisation, from 0 to 1
+    * ``steal``: the fraction of the node's CPU time that was steal time
+    * ``running``: for each pod, the fraction of samples in which all its load processes were runnable
+    * ``outside_pods``: the cores that the node used for anything but pods
     """
 
     cores: Mapping[str, float | None]
@@ -164,7 +172,7 @@ def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mappin
     """Return the seconds to add to the node's clock to get this machine's time.
 
     The node wrote its ``entries`` between this machine's first and last ``snapshots``. The estimate is the smallest
-    correction that makes the timestamps agree with that.
+    shift that puts the timestamps of all entries inside that interval.
     """
     min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
     max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]

@@ -23,13 +23,13 @@ Below this level, the kernel reclaims the code pages of running programs, and th
 falls. At 60 MiB, the kubelet of an emulated node stopped answering.
 """
 ROOMY_MIB = 200
-"""When an error message suggests a higher eviction threshold, it chooses one that leaves this much MemAvailable."""
+"""If the user's eviction threshold is too low, the lab suggests one that it can reach with this much memory left."""
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""A safety margin: as the node's memory fills, the kubelet's ``memory.available`` may fall less than MemAvailable does.
+"""The minimum safety margin for the gap between the kubelet's ``memory.available`` and the kernel's MemAvailable.
 
-The lab allows for a difference of at least this much. The figure was measured on Debian's kernel.
+That gap grows while the lab fills the node's memory. The margin was measured on Debian's kernel.
 """
 LAST_SAMPLES = 30
 """How many of hog.py's last memory samples are evaluated. At one per second, they cover three eviction rounds."""
@@ -42,7 +42,10 @@ class Available:
     kubelet_mib: int
     kernel_mib: int
     active_cache_mib: int = 0
-    """The active page cache. If the kernel reclaims it under pressure, only ``kubelet_mib`` rises."""
+    """The size of the active page cache, which the kubelet counts as used memory and the kernel as available.
+
+    If the kernel reclaims this cache, ``memory.available`` rises, but MemAvailable does not.
+    """
 
     @property
     def excess_mib(self) -> int:
@@ -55,9 +58,10 @@ class Available:
         return self.excess_mib + growth_mib + 2 * BLOCK_MIB
 
     def choose_target_mib(self, threshold_mib: int, highest_mib: int) -> int | None:
-        """Return the MemAvailable to aim at, so that the kubelet's ``memory.available`` falls below ``threshold_mib``.
+        """Return how low the lab must push the kernel's MemAvailable for the kubelet to start evicting pods.
 
-        The target is at most ``highest_mib``. Return None if it would have to be dangerously low.
+        The kubelet compares ``threshold_mib`` with a figure of its own, ``memory.available``, so the target allows for
+        the gap between the two. The target is at most ``highest_mib``. Return None if it would be dangerously low.
         """
         if SAFE_MIB + BLOCK_MIB + self.excess_mib > threshold_mib:
             return None
@@ -91,10 +95,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
 
 def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return the level at which the lab held the node's available memory, and the eviction threshold in MiB.
+    """Return the node's available memory at the end of the memory pressure, and the eviction threshold in MiB.
 
-    The level is the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if none of
-    those samples has both the kubelet's ``memory.available`` and the kernel's MemAvailable.
+    The available memory has two figures: the kubelet's ``memory.available`` and the kernel's MemAvailable. Each is the
+    median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if no sample has both.
     """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:

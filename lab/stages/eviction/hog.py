@@ -72,8 +72,9 @@ def give_up(ctx: StageContext, reason: str) -> NoReturn:
 def _choose_target_mib(ctx: StageContext, threshold: Threshold, number: int) -> int:
     """Return the MemAvailable in MiB at which to hold the node, so that the kubelet sees memory pressure.
 
-    The kubelet's first memory sample can predate the pods' allocations. If that sample calls for a lower target than
-    usual, a newer sample decides.
+    The target is normally 1000 MiB, or less for a low eviction threshold. It must be lower still if the kubelet reports
+    much more available memory than the kernel does. The kubelet's figure can be outdated, so a second sample has to
+    confirm such a gap.
     """
     highest_mib = min(int(ctx.params["target_mib"]), threshold.target_mib)
 

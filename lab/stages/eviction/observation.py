@@ -24,12 +24,15 @@ class Evictions:
 
     @property
     def held(self) -> list[bool] | None:
-        """For each repetition, whether the lab kept MemAvailable at its target. None if any answer is unknown."""
+        """For each repetition, whether the lab kept the node's available memory as low as planned.
+
+        The value is None if the answer is unknown for any repetition.
+        """
         return require_all([entry.held for entry in self.repetitions])
 
     @property
     def is_valid(self) -> bool:
-        """Whether the lab kept MemAvailable at its target in every repetition."""
+        """Whether the lab kept the node's available memory as low as planned in every repetition."""
         held = self.held
         return held is not None and all(held)
 
@@ -90,7 +93,8 @@ def parse(raw: Raw) -> Evictions:
 def explain_missing(evictions: Evictions) -> str:
     """Return why some results of the eviction stage are unknown, or an empty string if there is no known reason.
 
-    The reason is the first problem of any repetition, or else why the eviction order cannot identify a ranking rule.
+    The reason is the first problem of any repetition. Without a problem, the reason may be that the pods were too
+    similar to show how the kubelet ranks them.
     """
     for entry in evictions.repetitions:
         if entry.problems:

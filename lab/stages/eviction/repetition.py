@@ -25,14 +25,21 @@ from lab.rules.ranking import RankedPod
 from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
-"""A repetition is valid only if the median MemAvailable after the first eviction is this close to its target."""
-LEAST_DISTANCE_MIB = 2
-"""The least by which any two pods must differ in memory usage minus request.
+"""How far MemAvailable may stray from the planned level during the memory pressure, in a valid repetition.
 
-If two pods are closer than this, the lab does not infer the kubelet's ranking rule from the eviction order.
+The lab checks the median of the samples after the first eviction.
+"""
+LEAST_DISTANCE_MIB = 2
+"""The minimum distance between two pods' eviction scores. A pod's score is its memory usage minus its request.
+
+If two pods are closer than this, their eviction order says nothing reliable about how the kubelet ranks pods.
 """
 DRIFT_MIB = 12
-"""If a pod's working set changes by more than this before its eviction, the predicted eviction orders do not apply."""
+"""The most that a pod's working set may change before its eviction.
+
+After a larger change, the lab draws no conclusion about how the kubelet ranks pods, because it no longer knows the
+pod's size.
+"""
 CRITICAL_POD = "kube-system/critical"
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
@@ -307,10 +314,10 @@ def _list_refused(events: Sequence[EvictionEvent]) -> tuple[str, ...]:
 
 
 def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
-    """Return the names of the ranking rules that fit an eviction order, such as ``class_tiers``, and an error message.
+    """Test hypotheses on how the kubelet ranks pods, such as "by QoS class", against the observed eviction order.
 
-    The names are None if the order is unknown, or if these pods cannot distinguish the rules. Only in the second case
-    is there a message; otherwise it is empty.
+    Return the names of the hypotheses that fit, and an empty string. If the pods are too similar to tell, return None
+    and a message that says so. If the order is unknown, return None and an empty string.
     """
     if order is None:
         return None, ""
@@ -474,7 +481,7 @@ def _measure_available(hog: Sequence[Record], after_s: float | None, problems: l
 
 
 def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str]) -> bool | None:
-    """Return whether the process that fills the node's memory kept MemAvailable at its target, or None if unknown."""
+    """Return whether the process that fills the node's memory kept MemAvailable as low as planned; None if unknown."""
     target_mib = int(hog[0]["options"]["target_mib"])
     end = hog[-1]
     if not end["ok"]:

@@ -53,9 +53,10 @@ OVERHEAD_MIB = 1
 SYSTEM_USAGE_MIB = 300
 """The memory that a local node needs without pods: 230 MiB as measured, plus the kernel's reserves."""
 LARGEST_NODE_MIB = 1 << 20
-"""The memory size that validation assumes for a remote node that does not exist yet.
+"""The memory size (1 TiB) that the lab assumes when it checks an eviction threshold before a remote node exists.
 
-The size is huge, so that a threshold such as ``5%`` is refused only if it would be too low on every node.
+The lab refuses a threshold below 180 MiB. A threshold such as ``5%`` depends on the node's size, so assuming a huge
+node avoids refusing one that might be high enough.
 """
 HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
@@ -64,8 +65,8 @@ CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
 def validate(stage: str, setup: Setup) -> None:
     """Raise UsageError if the eviction stage cannot run with these pods, this node or this eviction threshold.
 
-    Also raise it if a claim in CLAIM.md asks which ranking rule the kubelet follows, but the eviction order of these
-    pods could not show that.
+    Also raise it if CLAIM.md tests how the kubelet ranks pods, but these pods are too similar for that test. For
+    example, ranking by QoS class and ranking by memory usage might give the same order.
     """
     experiment = setup.experiment
     names = select_pods(stage, experiment)
@@ -109,8 +110,8 @@ def _find_threshold(experiment: Experiment, capacity_mib: int) -> Threshold:
 def describe_unmet(stage: str, experiment: Experiment) -> list[str]:
     """Return warnings about settings in cases.toml that may not work as intended in an eviction stage.
 
-    There are two cases. A short ``lives_s`` (a container's lifetime) can end the container before its eviction.
-    ``evictionSoft`` decides nothing if the stage also crosses ``evictionHard``.
+    A short ``lives_s`` (a container's lifetime) can end the container before its eviction. ``evictionSoft`` has no
+    effect if the stage also pushes the available memory below ``evictionHard``.
     """
     lines = []
     for name in select_pods(stage, experiment):
@@ -282,8 +283,8 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def params(options: Options) -> dict[str, Any]:
     """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
 
-    ``threshold`` is always the lab's default eviction threshold. A threshold that the user sets is stored separately,
-    with the kubelet settings.
+    The key ``threshold`` only records the lab's default eviction threshold. If the user overrides that default, the new
+    value is stored with the kubelet settings instead.
     """
     return {
         "threshold": EVICTION_THRESHOLD,

@@ -19,7 +19,10 @@ SHORTAGE_MIB = 200
 LEAST_MIB = 180
 """The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
 LONG_GRACE_S = 240
-"""The stage ignores an ``evictionSoft`` whose grace period is at least this long, if it can cross ``evictionHard``."""
+"""A grace period of ``evictionSoft`` that is too long to wait for, in seconds.
+
+With such a grace period, the eviction stage triggers ``evictionHard`` instead, if it can do so safely.
+"""
 UNITS_S = {"h": 3600, "m": 60, "s": 1}
 
 
@@ -38,7 +41,10 @@ class Threshold:
 
     @property
     def target_mib(self) -> int:
-        """The most memory that the stage leaves available: 824 MiB for a threshold of 1Gi, and 100 MiB for 200Mi."""
+        """The level to which the stage lowers the node's available memory: 200 MiB below the eviction threshold.
+
+        For a threshold under 400 MiB, the level is half of the threshold.
+        """
         return max(self.mib - SHORTAGE_MIB, self.mib // 2)
 
     def explain_unreachable(self) -> str:
@@ -81,7 +87,7 @@ def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
 def compute_reserved_mib(config: Mapping[str, Any]) -> int:
     """Return the memory of ``kubeReserved`` plus ``systemReserved`` in MiB, or 0 if allocatable is not enforced.
 
-    The pods' cgroup may not use this memory, and the kubelet also applies its eviction thresholds to that cgroup.
+    Pods cannot use this memory, so the caller subtracts it when it checks whether they fit on the node.
     """
     if config.get("enforceNodeAllocatable") in ([], ["none"]):
         return 0

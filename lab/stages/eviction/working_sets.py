@@ -20,7 +20,7 @@ from lab.stages.common.collecting.startup import explain_stuck
 STATUS_S = 20.0
 """How long to wait for a stopped pod's status to say why the pod stopped."""
 PROCESSES_PER_MIB = 4
-"""At least this many busy shell processes fit in one MiB. The figure bounds their share of a working set."""
+"""The lab keeps a pod busy with shell loops. It assumes that this many of them use at most 1 MiB of memory."""
 
 
 def compute_file_mib(case: Case) -> int:
@@ -32,9 +32,10 @@ def compute_file_mib(case: Case) -> int:
 
 
 def _compute_extra_mib(case: Case) -> int:
-    """Return the most that a pod's files and busy processes can add to its working set, in MiB.
+    """Return by how many MiB a pod's working set may exceed the memory that the experiment tells it to allocate.
 
-    File sizes are doubled, to allow for the kernel's metadata.
+    The excess comes from files that the pod writes, and from its busy loops. File sizes are doubled, to allow for the
+    kernel's metadata.
     """
     processes = sum(load.busy for load in case.list_loads())
     return 2 * compute_file_mib(case) + processes // PROCESSES_PER_MIB
@@ -51,7 +52,10 @@ def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[s
 
 
 def _wait_steady(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
-    """Wait until the pods' working sets stop growing. The final size is not predictable for a pod that writes files."""
+    """Wait until the pods' working sets stop growing.
+
+    This is needed for pods that write files, whose page cache adds an unpredictable amount to ``sizes_mib``.
+    """
     tolerance_bytes = int(ctx.params["tolerance_mib"]) * MIB
     rounds = itertools.count(1)
     previous: dict[str, int] = {}

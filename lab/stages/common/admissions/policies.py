@@ -32,9 +32,10 @@ An empty tuple means that the object is not created. An object that stays where 
 
 
 def _list_objects(stage: StagePods, experiment: Experiment, influence: Influence) -> list[ResidentObject]:
-    """Return the objects with the given ``influence`` on pods, among all objects that a stage or its steps apply.
+    """Return the Kubernetes objects of a stage that affect pods in a given way, such as LimitRanges and quotas.
 
-    For example, ``Influence.POLICY`` selects LimitRanges and ResourceQuotas.
+    ``influence`` selects the objects: ``POLICY`` gives LimitRanges and ResourceQuotas, and ``REFERENCE`` gives objects
+    that pods refer to, such as ConfigMaps. Objects that the stage creates only partway through are included.
     """
     if not experiment.merges_namespaces:
         return []
@@ -67,7 +68,7 @@ def _describe_cases(names: Iterable[str], stage: StagePods, experiment: Experime
 
 
 def _list_submitted(experiment: Experiment) -> list[ResidentPod]:
-    """Return the pods that the dry-run stage submits. The experiment lists these pods in a separate file."""
+    """Return the pods that the dry-run stage submits, from the file named by its ``manifest`` key in cases.toml."""
     pods = []
     for name, item in dry_runs.read_items(experiment).items():
         written = reach.get_written_namespace(item.value)
@@ -81,19 +82,21 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the target namespaces of each object that a stage moves, copies or leaves out.
+    """Map each Kubernetes object whose namespace a stage must change to the namespaces in which to create it.
 
-    This combines :func:`find_policy_moves`, for LimitRanges and quotas, with :func:`find_copies`, for objects that pods
-    refer to, such as ConfigMaps.
+    The lab runs a stage's pods in one namespace, so the LimitRanges, quotas and ConfigMaps of those pods have to follow
+    them. An object that must not be created at all maps to ``()``.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the LimitRanges and quotas that a stage must move to the namespace in which it runs the affected pods.
+    """Map each LimitRange or quota that a stage cannot create as written to the namespaces in which to create it.
 
-    Each policy maps to that namespace, such as ``("lab-quota",)``. A policy that affects none of the stage's pods maps
-    to ``()``, and is not created. Policies that a step applies are not included.
+    For example, the quota stage runs all pods in the namespace ``lab-quota``. A LimitRange for these pods has to follow
+    them, so it maps to ``("lab-quota",)``. A LimitRange for other pods must not be created, so it maps to ``()``.
+
+    Policies that the experiment applies later, in its ``[[steps]]``, are not included.
     """
     in_steps = _list_step_cases(stage, experiment)
     policies = [policy for policy in list_policies(stage, experiment) if policy.case not in in_steps]
@@ -101,10 +104,10 @@ def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
 
 
 def find_copies(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the namespaces in which to create each object of a ``kube-*`` namespace that a moved pod refers to.
+    """Find the objects, such as ConfigMaps, that must be copied out of ``kube-*`` namespaces for a stage's pods.
 
-    For example, the lab runs a pod of ``kube-system`` in ``lab``. The pod's ConfigMap then maps to
-    ``("kube-system", "lab")``: the first namespace gets the original, and the second gets a copy.
+    For example, a pod and its ConfigMap are written for ``kube-system``, but the lab runs the pod in ``lab``. The
+    result maps the ConfigMap to both namespaces: ``("kube-system", "lab")``.
     """
     if experiment.leaves_objects_behind:
         return {}
@@ -134,9 +137,9 @@ def format_moves(case: str, moves: Moves) -> str:
 def apply_moves(case: str, manifest: str, moves: Moves) -> str:
     """Return the manifest with its Kubernetes objects moved to the namespaces that ``moves`` gives for them.
 
-    An object with one target namespace gets that ``metadata.namespace``. An object with two is written twice, once for
-    each namespace. An object with none is dropped, so the returned manifest can be empty. ``case`` is the manifest's
-    name in the experiment.
+    An object that is not in ``moves`` stays as it is. An object that maps to two namespaces is written twice. An object
+    that maps to ``()`` is dropped, so the returned manifest can be empty. ``case`` is the manifest's name in the
+    experiment.
     """
     by_kind = {obj.kind: namespaces for obj, namespaces in moves.items() if obj.case == case}
     if not by_kind:
@@ -151,8 +154,8 @@ def apply_moves(case: str, manifest: str, moves: Moves) -> str:
 def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
     """Return a warning for each Kubernetes object that has no effect on pods because the namespaces differ.
 
-    For example, a LimitRange is in ``shop``, but no pod is. Or a pod refers to a ConfigMap in kube-system, but the
-    pod's manifest names no namespace.
+    For example, a LimitRange is in ``shop``, but no pod is. Or a ConfigMap is in kube-system, but the pod that mounts
+    it has no ``metadata.namespace``.
     """
     if not experiment.merges_namespaces:
         return []
@@ -178,7 +181,7 @@ def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
-    """Return the advice to add ``namespace`` to the manifests of ``pods``, as the end of a warning.
+    """Return the end of a warning, which tells the user to set ``metadata.namespace`` in the manifests of ``pods``.
 
     Return an empty string if ``pods`` or ``namespace`` is empty.
     """
@@ -247,10 +250,11 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return, by pod name, why LimitRanges and quotas may treat a pod differently than in the user's cluster.
+    """Return, for each pod, the reasons why LimitRanges and quotas may treat it differently in the user's cluster.
 
-    Each such difference is a *substitution*. For example, the lab runs only one replica of the Deployment ``web``, so a
-    pod that is created later finds more room in the quota. That pod's substitution then names ``web`` as the cause.
+    For example, the lab runs only one replica of the Deployment ``web``. The pod ``db``, which is created next,
+    therefore finds more room in the quota than it would in production. The entry for ``db`` names ``web`` as the
+    reason.
     """
     policies = list_policies(stage, experiment)
     if not policies:

@@ -28,7 +28,10 @@ class Quota:
 
     @classmethod
     def from_object(cls, obj: JSON) -> Quota:
-        """Read a ResourceQuota object, without the usage of kinds that the lab does not submit, such as Services."""
+        """Read a ResourceQuota object. Of its ``status.used``, keep only the entries for pods and their PVCs.
+
+        The lab does not submit other kinds, such as Services, so their usage would wrongly appear as 0.
+        """
         usage = obj.get("status", {}).get("used", {})
         used = {resource: value for resource, value in usage.items() if _is_counted(resource, value)}
         hard = obj.get("spec", {}).get("hard", {})

@@ -21,7 +21,7 @@ STATIC_PREFIX = "static-pod-"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Admission:
-    """The stored result of a server-side dry run of a pod, in the form in which the user wrote the pod.
+    """The stored result of submitting the user's unmodified pod in a server-side dry run.
 
     ``qos`` is the pod's QoS class, or None if the API server rejected the pod.
     """
@@ -40,9 +40,9 @@ class Admission:
     """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
     is_rollout_stuck: bool = False
     owner_rejection: str = ""
-    """Why the API server rejected the pod's owner, such as its Deployment. Empty if there was no such rejection.
+    """The API server's error for the pod's owner, such as its Deployment, or an empty string if there was none.
 
-    If the owner's manifest is merely incomplete, the lab still runs the pod.
+    The field is also set for a partial manifest of an owner, although the lab then still runs the pod.
     """
 
     @property

@@ -18,7 +18,8 @@ NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not
 def ask_pod_security(kubectl: Kubectl, pod: JSON, namespace: str) -> Completed | None:
     """Submit a pod to ``namespace`` as a dry run. Return the response if Pod Security rejects the pod, or else None.
 
-    Rejections for other reasons are ignored, because ``namespace`` lacks the pod's ServiceAccount and policies.
+    ``namespace`` has the user's Pod Security labels, but not the other objects that the pod may need, such as its
+    ServiceAccount. Rejections for other reasons are therefore ignored.
     """
     spec = {key: value for key, value in pod["spec"].items() if key not in ("serviceAccount", "serviceAccountName")}
     path = f"/api/v1/namespaces/{namespace}/pods?dryRun=All"

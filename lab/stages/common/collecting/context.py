@@ -125,8 +125,8 @@ class StageContext:
     ``{"reps": 3}``. ``progress(text)`` logs a line. ``status(text, done)`` reports the current activity and the
     completed fraction.
 
-    A *case* is a named entry of the experiment, such as the pod ``web``. The methods take the names of cases. The
-    keyword arguments ``changes`` override settings of the case.
+    The methods identify a pod by its name in the experiment, such as ``web``; they call such a name a *case*. Methods
+    that create pods accept keyword arguments that override the pod's settings, as in ``add_pod("web", busy=1)``.
     """
 
     cluster: Cluster
@@ -145,9 +145,10 @@ class StageContext:
     unstartable: set[str] = field(default_factory=set)
     """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The YAML of the Kubernetes objects, except pods, that any stage has applied on this node and not yet deleted.
+    """The manifests of the objects other than pods that exist on this node, so that a later stage can delete them.
 
-    Each key is a pair: a manifest's name in the experiment, and a text that says to which namespaces it was moved.
+    A key is a pair such as ``("limits", "# LimitRange: lab")``. It has the manifest's name, and a comment with the
+    namespace in which the object was created if that differs from the one in the manifest.
     """
     gate: PodGate = field(default_factory=PodGate)
 
@@ -248,9 +249,9 @@ class StageContext:
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Submit the named pod for admission, and return why the pod must not be created, such as ``rejected: ...``.
+        """Submit the user's original pod in a dry run, and return the error if there is one, such as ``rejected: ...``.
 
-        Return an empty string if the pod may be created.
+        Return an empty string if the pod may be created. ``changes`` overrides settings of the pod.
         """
         try:
             rejection = self.gate.admit(self, name, changes)
@@ -384,7 +385,10 @@ class StageContext:
         return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 
     def apply_objects(self, stage: StagePods, **changes: Any) -> None:
-        """Apply the objects that a stage needs, such as a PriorityClass, and delete leftovers of earlier stages."""
+        """Apply the objects that a stage needs, such as a PriorityClass, and delete those of earlier stages.
+
+        If that changes the set of objects, existing pods are deleted too, because they were admitted under the old set.
+        """
         moves = policies.find_moves(stage, self.experiment)
         wanted = [(name, policies.format_moves(name, moves)) for name in self.experiment.select_objects(stage.name)]
         if self.applied.keys() != set(wanted):
@@ -479,9 +483,10 @@ class StageContext:
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self, *, wait: bool = True) -> None:
-        """Wait for a healthy node, and start ``critical``, the system-cluster-critical pod that stands in for CoreDNS.
+        """Wait for a healthy node, and start the lab's pod ``critical`` in kube-system.
 
-        With ``wait=False``, only create the pod, so that other pods can start at the same time. In that case, call this
+        That idle pod has the priority and the requests of CoreDNS, so that the node resembles a typical one. With
+        ``wait=False``, only create the pod, so that other pods can start at the same time. In that case, call this
         method again before measuring.
         """
         self.wait_healthy()
@@ -494,7 +499,7 @@ class StageContext:
             self.add_pod("critical")
 
     def delete_critical(self) -> None:
-        """Delete the lab's stand-in for CoreDNS, the pod ``critical`` in kube-system, if it exists."""
+        """Delete the pod named ``critical``, which the lab runs in kube-system, if it exists."""
         if "critical" in self.list_pods("kube-system"):
             self.kubectl.request_deletion("kube-system", ["critical"])
             self.wait_deleted(["critical"], "kube-system")

@@ -13,7 +13,10 @@ from lab.stages.common.values.tables import format_range
 MAX_OTHER_WORK = 0.1
 """How many CPU cores all programs except the node and its control plane may use during a timing measurement."""
 FREE_CORE_SHARE = 0.5
-"""How many more cores unrelated programs may use for each core that the node does not need."""
+"""Unrelated programs may use this fraction of the host's spare cores without invalidating a measurement.
+
+A core is spare if the node does not need it: a host with 6 cores has 4 spare cores beside a node with 2 CPUs.
+"""
 MAX_VCPU_WAIT = 0.1
 """The largest fraction of a measurement's time that a virtual CPU of the node may spend waiting for a host core.
 
@@ -32,7 +35,7 @@ class MachineLoad:
 
     ``control_plane_cores`` has the usage of each control plane process, or None for a process that exited.
     ``other_cores`` is the usage of unrelated programs, or None if the node is remote. ``stolen_cores`` is CPU steal
-    time. ``free_cores`` is the number of cores that the node does not need.
+    time. ``free_cores`` is the machine's number of CPUs minus the node's.
     """
 
     seconds: float

@@ -46,7 +46,7 @@ class LoadLog:
         self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
         self._silent_s = 0.0
-        """The time from the newest record to the newest snapshot."""
+        """For how many seconds no new sample of the node's CPU load has arrived."""
         self._listener: Callable[[], None] = lambda: None
         self._lock = threading.RLock()
 

@@ -1,7 +1,10 @@
 """Declare the measured values of a stage.
 
-A :class:`Record` lists the values of one kind of object, such as a pod. The view that claims read, the names that
-`lab plan` accepts, and the rows of tables, `lab export` and `lab diff` with their links all derive from it.
+A :class:`Record` lists the values of one kind of object, such as a pod. The lab derives three things from it:
+
+* the data that the predictions (claims) in CLAIM.md are checked against;
+* the rows of tables, `lab export` and `lab diff`;
+* the names that `lab plan` accepts in CLAIM.md.
 
 For example, a stage has parsed its raw output into these pods. The cgroup of ``db`` could not be read:
 
@@ -14,7 +17,7 @@ A :class:`Collection` repeats the pod's record for every pod, and ``locate_pod``
 >>> pod_record = Record([peak], locate=locate_pod)
 >>> record = Record([Collection("pods", pod_record, lambda pods: pods, kind="pod")])
 
-Claims read the *view*, as in ``pods['web'].peak_mib < 200``:
+A claim such as ``pods['web'].peak_mib < 200`` is checked against this data, which is called the *view*:
 
 >>> record.build_view(pods)
 {'pods': {'web': {'peak_mib': 180}, 'db': {'peak_mib': None}}}
@@ -24,7 +27,7 @@ Tables, `lab export` and `lab diff` get one row for each value. A missing value 
 >>> [(row.pod, row.quantity, row.value, row.unit, row.source) for row in record.list_values(pods)]
 [('web', 'peak_mib', 180, 'MiB', 'cgroups.jsonl:12'), ('db', 'peak_mib', None, 'MiB', '')]
 
-Before anything is measured, `lab plan` checks the names in a claim against the *shape*:
+Before anything is measured, `lab plan` checks the names in a claim against this tree, which is called the *shape*:
 
 >>> record.describe({"pod": ["web", "db"]})
 {'pods': Each(item={'peak_mib': None}, kind='pod', names=['web', 'db'])}
@@ -46,15 +49,15 @@ from lab.observe.raw_lines import RawLine
 T = TypeVar("T")
 Scalar: TypeAlias = float | int | str | None
 Shape: TypeAlias = "Mapping[str, Shape] | Each | Choices | PodNames | None"
-"""The names that CLAIM.md may use for a stage's values. `lab plan` checks them before anything is measured.
+"""A tree of the attribute names that CLAIM.md may use. `lab plan` checks against it to find misspelt names.
 
-For example, ``{"peak_mib": None}`` allows the attribute ``peak_mib``. None means that there are no further names to
-check inside that value.
+For example, ``{"pod": {"cpu_weight": None}}`` allows ``.pod.cpu_weight``. None marks a leaf of the tree, such as a
+number.
 """
 Keys: TypeAlias = Mapping[str, Sequence[str]]
 """The names that exist in an experiment, by kind, such as ``{"pod": ["web", "db"]}``."""
 NONE = "none"
-"""The text that is exported for an empty string or list, because an empty field stands for a missing value."""
+"""The text that `lab export` writes for an empty string or list, because a blank CSV cell means "not measured"."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +75,9 @@ class Each:
 
 @dataclass(frozen=True, slots=True)
 class Choices:
-    """Describes a value that is a list of words from the fixed set ``names``, such as the kinds of a pod's events.
+    """Describes a measured list whose items come from a fixed set of words, such as the kinds of a pod's events.
 
-    A claim in CLAIM.md may not look for any other word in the list.
+    ``names`` has those words. `lab plan` reports any other word that CLAIM.md looks for in the list as a mistake.
     """
 
     kind: str
@@ -83,21 +86,21 @@ class Choices:
 
 @dataclass(frozen=True, slots=True)
 class PodNames:
-    """Describes a value that is a list of pod names, such as ``evicted``, so that misspelt names in CLAIM.md are found.
+    """Describes a measured list of pod names, such as the list of evicted pods, so that typos in CLAIM.md are found.
 
     ``depth`` is 1 for a list of names, and 2 for a list of such lists.
     """
 
     depth: int = 1
     has_containers: bool = False
-    """Whether the items also name a container, as in ``web/proxy``. CLAIM.md may compare such items with any text."""
+    """Whether the list names containers, as in ``web/proxy``, instead of pods. If so, `lab plan` skips its check."""
 
 
 class RecordShape(dict[str, "Shape"]):
-    """The names of the values that a :class:`Record` declares, so that `lab plan` can find misspelt names in CLAIM.md.
+    """A dictionary whose keys are the names of measured values, so that `lab plan` can find typos in CLAIM.md.
 
-    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``. ``extras`` marks the names that come from
-    ``Record.extras``.
+    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``. ``extras`` has the keys that are ignored when two
+    whole objects are compared, as in ``pods['web'] == pods['db']``.
     """
 
     def __init__(self) -> None:
@@ -143,8 +146,9 @@ class Value:
     """One measured value, as a row of `lab export`, `lab diff` or a table. ``value`` is None if it is missing.
 
     * ``pod``: empty for a value of the node
-    * ``quantity``: the full name, in the form ``step: owner label``, such as ``start: container app cpu.weight``
-    * ``subject``: the name without the particular step and container, such as ``cpu.weight (container)``
+    * ``quantity``: the full name, such as ``start: container app cpu.weight``
+    * ``step``, ``owner`` and ``label``: the parts of that name, here ``start``, ``container app`` and ``cpu.weight``
+    * ``subject``: the name in general terms, such as ``cpu.weight (container)``
     * ``source``: the file and line of the raw output
     * ``is_withheld``: the value is left out as unreliable, for example because the node was short of CPU time
     """
@@ -172,16 +176,19 @@ class Value:
 
     @property
     def quantity_in_step(self) -> str:
-        """The name of the value without the step in which it was measured, such as ``container app cpu.weight``."""
+        """The name of the value, such as ``container app cpu.weight``, without a prefix that says when it was read."""
         return _join_words(self.owner, self.label)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """The pod, repetition and step to which a group of measured values belongs.
+    """Says which pod and repetition a group of measured values belongs to, for the rows of a report.
 
-    In reports, the name of each value starts with ``step`` and ``title``, as in ``start: container app cpu.weight``.
-    ``kind`` is what the innermost :class:`Collection` holds, such as ``container``.
+    * ``step``: the name of the experiment's step that measured the values, such as ``start``
+    * ``title``: the part of the pod that they describe, such as ``container app``
+    * ``kind``: the type of that part, such as ``container``
+
+    With these examples, a report calls the value ``cpu.weight`` "start: container app cpu.weight".
     """
 
     pod: str = ""
@@ -199,10 +206,10 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, such as a pod, to the view: the data that claims in CLAIM.md read.
+        """Add the measured values of ``item``, such as a pod, to the dictionaries that expressions in CLAIM.md read.
 
-        The view has two parts, ``listed`` and ``extras``. A claim can read a value from either part by name, but
-        ``pods['web'] == pods['db']`` compares only the values in ``listed``.
+        An expression can read a value from either dictionary by name. The only difference is that
+        ``pods['web'] == pods['db']`` compares the values in ``listed``, and ignores those in ``extras``.
         """
 
     @abstractmethod
@@ -211,10 +218,10 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the attribute names that this declaration lets CLAIM.md use, each mapped to its :data:`Shape`.
+        """Return the names that CLAIM.md may use for the declared values, so that `lab plan` can find typos.
 
-        For example, a number called ``peak_mib`` gives ``{"peak_mib": None}``, as a number has no parts to check.
-        ``keys`` has the names that exist in the experiment, such as ``{"pod": ["web", "db"]}``.
+        The names form a tree with None at its leaves: ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. ``keys``
+        lists the experiment's pods and similar things, as in ``{"pod": ["web", "db"]}``.
         """
 
 
@@ -242,9 +249,10 @@ class Record(Generic[T]):
         return Extended(listed, extras) if extras else listed
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, by name, to ``listed`` and ``extras``, for the claims in CLAIM.md.
+        """Add the measured values of ``item``, such as a pod, to the dictionaries that expressions in CLAIM.md read.
 
-        The two dictionaries may already hold the values of an enclosing object.
+        The values declared in ``self.listed`` go into ``listed``, and those declared in ``self.extras`` go into
+        ``extras``. Entries that are already there are kept.
         """
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
@@ -267,7 +275,8 @@ class Record(Generic[T]):
     def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
         """Return a copy that declares only the fields that ``is_wanted`` accepts. The copy is quicker to evaluate.
 
-        ``with_keyed`` also keeps every :class:`FieldPerKey`, such as the entry for additional cgroup files.
+        Fields whose names vary by experiment, such as cgroup files that the user lists, are kept only with
+        ``with_keyed``.
         """
 
         def reduce(declaration: Any) -> Any:
@@ -287,10 +296,10 @@ class Record(Generic[T]):
         return Record(kept, locate=self.locate)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the attribute names that this record lets CLAIM.md use, each mapped to its :data:`Shape`.
+        """Return the names that CLAIM.md may use for this record's values, so that `lab plan` can find typos.
 
-        For example, a number called ``peak_mib`` gives ``{"peak_mib": None}``, as a number has no parts to check.
-        ``keys`` has the names that exist in the experiment, such as ``{"pod": ["web", "db"]}``.
+        The names form a tree with None at its leaves: ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. ``keys``
+        lists the experiment's pods and similar things, as in ``{"pod": ["web", "db"]}``.
         """
         shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
@@ -319,7 +328,8 @@ class Field(Declaration[T]):
     quantity: str | Callable[[T], str] | None = None
     """The name of the value in reports, such as ``cpu.weight``. The default is ``name``.
 
-    A string is appended to the object's title, as in ``container app cpu.weight``. A function returns the whole name.
+    If this is a string, reports put the container or volume in front, as in ``container app cpu.weight``. If it is a
+    function, it returns the complete name.
     """
     unit: str = ""
     rule: Rule = EXACT
@@ -335,12 +345,18 @@ class Field(Declaration[T]):
     """The position of the value in the stage's table of pod values, lowest first. With 0, the table omits it."""
     shape: Callable[[Keys], Shape] = lambda keys: None
     view: Callable[[T], Any] | None = None
-    """Replaces ``read`` for the claims in CLAIM.md, for example to mark a text as masked or truncated."""
+    """An optional function that gives expressions in CLAIM.md another form of the value than reports get.
+
+    For example, it can mark a container's log as truncated, so that a prediction about the lost lines is UNKNOWN.
+    """
     why_unknown: Callable[[T], UnknownPart | None] = lambda item: None
     """Returns a reason to treat the value as missing, such as a node that was short of CPU time, or None."""
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Set ``listed[name]`` to the field's value, for the claims in CLAIM.md. Do nothing if ``name`` is empty."""
+        """Add this field's value to ``listed`` under the field's name, so that expressions in CLAIM.md can read it.
+
+        A field without a name adds nothing.
+        """
         if self.name:
             read = self.view or self.read
             listed[self.name] = self.why_unknown(item) or _strip_sources(read(item))
@@ -382,9 +398,9 @@ class Field(Declaration[T]):
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the field's name with its :data:`Shape`, so that `lab plan` can check the names in CLAIM.md.
+        """Return the name that CLAIM.md may use for this field, as the only key of a dictionary.
 
-        A number called ``peak_mib`` gives ``{"peak_mib": None}``. A field without a name gives ``{}``.
+        A field without a name gives ``{}``. `lab plan` uses the result to find typos.
         """
         return {self.name: self.shape(keys)} if self.name else {}
 
@@ -402,10 +418,10 @@ class Field(Declaration[T]):
 
 @dataclass(frozen=True)
 class FieldPerKey(Declaration[T]):
-    """Declares one :class:`Field` per name, where the names vary by experiment or node, as extra cgroup files do.
+    """Declares a set of measured values whose names are not known in advance, such as cgroup files that a user lists.
 
-    ``list_names(item)`` returns the names, and ``declare(name)`` returns the field for one name. ``kind`` says what the
-    names stand for, such as ``file``.
+    ``list_names`` returns the names for one measured object, and ``declare`` returns the :class:`Field` for one name.
+    ``kind`` says what the names stand for, such as ``file``.
     """
 
     kind: str
@@ -413,38 +429,37 @@ class FieldPerKey(Declaration[T]):
     declare: Callable[[str], Field[T]]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add a value to ``listed`` for each name in ``list_names(item)``, for the claims in CLAIM.md."""
+        """Add each value, such as a cgroup file's content, to ``listed``, so that CLAIM.md can read it by name."""
         for name in self.list_names(item):
             self.declare(name).add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the rows for reports and exports for each name in ``list_names(item)``."""
+        """Yield a report row for each of the values, such as each cgroup file that the user has listed."""
         for name in self.list_names(item):
             yield from self.declare(name).iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that a claim in CLAIM.md may read, such as those of the cgroup files in ``keys["file"]``."""
+        """Return a dictionary whose keys are the names that CLAIM.md may use for these values, such as ``pids_max``."""
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
 @dataclass(frozen=True)
 class Include(Declaration[T]):
-    """Declares the values of a part of an object as if they were the object's own values.
+    """Declares that the values of one record also belong to another, as a container has the values of its cgroup.
 
-    For example, a container includes the files of its cgroup. A claim in CLAIM.md therefore reads
-    ``containers['app'].cpu_weight``, not ``containers['app'].cgroup.cpu_weight``.
+    CLAIM.md then reads ``containers['app'].cpu_weight``, not ``containers['app'].cgroup.cpu_weight``.
 
-    ``select(item)`` returns the part, and ``record`` declares the part's values. If ``select`` returns None, all these
-    values are missing.
+    In this example, ``select`` takes a container and returns its cgroup, and ``record`` declares a cgroup's values. If
+    ``select`` returns None, all these values are missing.
     """
 
     record: Record[Any]
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of ``select(item)``, such as a container's cgroup, to ``listed`` and ``extras``.
+        """Add the included values, such as a container's cgroup files, to the dictionaries that CLAIM.md reads.
 
-        If ``select`` returns None, each value is added as None.
+        If the container has no cgroup, for example, each value is added as None.
         """
         part = self.select(item)
         if part is not None:
@@ -454,22 +469,22 @@ class Include(Declaration[T]):
         extras |= dict.fromkeys(_list_names(self.record.extras))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of ``select(item)``, such as a container's cgroup, as rows for reports and exports."""
+        """Yield a report row for each included value, such as each file of a container's cgroup."""
         part = self.select(item)
         if part is not None:
             yield from self.record.list_values(part, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names by which a claim in CLAIM.md reads the values of ``record``, such as ``cpu_weight``."""
+        """Return a dictionary whose keys are the names that CLAIM.md may use for these values, like ``cpu_weight``."""
         return self.record.describe(keys)
 
 
 @dataclass(frozen=True)
 class Nested(Declaration[T]):
-    """Declares a group of values that CLAIM.md reads through one attribute, ``name``.
+    """Declares a group of values that CLAIM.md reads through one attribute, as in ``pods['web'].pod.cpu_weight``.
 
-    For example, the values of a pod's own cgroup are nested under ``pod``, as in ``pods['web'].pod.cpu_weight``.
-    ``select(item)`` returns the cgroup in this case, and ``record`` declares the cgroup's values.
+    In this example, the group is the files of the pod-level cgroup, and its ``name`` is "pod". ``select`` takes a pod
+    and returns that cgroup. ``record`` declares a cgroup's values.
     """
 
     name: str
@@ -477,18 +492,15 @@ class Nested(Declaration[T]):
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Set ``listed[name]`` to the values of ``select(item)``, such as a pod's cgroup, for claims in CLAIM.md."""
+        """Add the group of values, such as a cgroup's files, to ``listed`` as one nested dictionary for CLAIM.md."""
         listed[self.name] = self.record.build_view(self.select(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of ``select(item)``, such as a pod's cgroup, as rows for reports and exports."""
+        """Yield a report row for each value in the group, such as each file of a pod's cgroup."""
         yield from self.record.list_values(self.select(item), place, self.name)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return ``{name: attributes}``, where ``attributes`` are the names that CLAIM.md may use after ``name``.
-
-        For example, ``{"pod": {"cpu_weight": None}}`` allows ``pods['web'].pod.cpu_weight``.
-        """
+        """Return the group's name, mapped to the names of its values, so that `lab plan` can find typos in CLAIM.md."""
         return {self.name: self.record.describe(keys)}
 
 
@@ -496,10 +508,15 @@ class Nested(Declaration[T]):
 class Collection(Declaration[T]):
     """Declares the same values for each member of a group, such as each pod of a stage.
 
-    For example, with the ``name`` "pods" and the ``kind`` "pod", a claim in CLAIM.md can read ``pods['web'].peak_mib``.
-    ``select`` then returns the pods by name, and ``record`` declares the values of one pod.
+    For example, CLAIM.md can read ``pods['web'].peak_mib`` from a collection with these fields:
 
-    ``unlisted`` is for members that a claim can look up but that a loop skips, such as pods that no longer exist.
+    * ``name``: "pods"; without a name, only reports and exports have the values
+    * ``record``: the declaration of one pod's values
+    * ``select``: a function that returns the pods by name
+    * ``kind``: "pod", which says what the keys name; without a kind, CLAIM.md sees a list
+
+    ``unlisted`` declares further members, such as deleted pods. CLAIM.md can look them up by name, but an expression
+    that iterates over ``pods`` skips them.
     """
 
     name: str
@@ -509,7 +526,10 @@ class Collection(Declaration[T]):
     unlisted: Collection[T] | None = None
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Set ``listed[name]`` to the values of every member, such as every pod, for the claims in CLAIM.md."""
+        """Add one entry, such as ``pods``, to ``listed``. Through it, CLAIM.md reads the values of every member.
+
+        An example is ``"pods": {"web": {"peak_mib": 180}, "db": {"peak_mib": 95}}``.
+        """
         if not self.name:
             return
         members = self._build_views(item)
@@ -526,9 +546,10 @@ class Collection(Declaration[T]):
             yield from self.unlisted.iter_values(item, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the keys and attributes that a claim in CLAIM.md may use, as in ``{"pods": Each(...)}``.
+        """Return the names that CLAIM.md may use with this collection, so that `lab plan` can find typos.
 
-        Return ``{}`` if the collection has no name.
+        In ``pods['web'].peak_mib``, these names are ``pods``, ``web`` and ``peak_mib``. Return ``{}`` for a collection
+        that appears only in reports.
         """
         if not self.name:
             return {}
@@ -542,7 +563,7 @@ class Collection(Declaration[T]):
 
 @dataclass(frozen=True)
 class Alias(Declaration[T]):
-    """Declares a value only for the claims in CLAIM.md, such as ``class`` as a second name for ``status_class``.
+    """Lets CLAIM.md read a measured value under a second name, such as ``class`` for ``status_class``.
 
     Reports and exports omit the alias, because they already have the value in another form.
     """
@@ -550,7 +571,7 @@ class Alias(Declaration[T]):
     declaration: Field[T] | Nested[T]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value to ``listed`` under the name of the alias, for the claims in CLAIM.md."""
+        """Add the value to ``listed`` under its second name, so that expressions in CLAIM.md can use that name."""
         self.declaration.add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
@@ -558,22 +579,22 @@ class Alias(Declaration[T]):
         yield from ()
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the name that CLAIM.md may use for the alias, with its :data:`Shape`, such as ``{"class": None}``."""
+        """Return a dictionary whose only key is the value's second name, so that `lab plan` accepts it in CLAIM.md."""
         return self.declaration.describe(keys)
 
 
 def locate_pod(place: Place, name: str, item: object) -> Place:
-    """Return ``place`` with the pod set to ``name``. Use it as ``Record.locate`` for objects keyed by pod name."""
+    """Label a group of report rows with the pod's name, and return the new label. Pass this as ``Record.locate``."""
     return replace(place, pod=name)
 
 
 def locate_repetition(place: Place, number: int, item: object) -> Place:
-    """Return ``place`` with the repetition set. Use it as ``Record.locate`` for objects keyed by repetition."""
+    """Label a group of report rows with the repetition's number, and return the new label. For ``Record.locate``."""
     return replace(place, repetition=number)
 
 
 def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Place:
-    """Return ``place`` with the repetition and pod set. Use it as ``Record.locate`` for keys like ``(1, "web")``."""
+    """Label a group of report rows with a repetition and a pod, such as ``(1, "web")``. For ``Record.locate``."""
     repetition, pod = key
     return replace(place, repetition=repetition, pod=pod)
 

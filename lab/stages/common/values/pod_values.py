@@ -74,7 +74,10 @@ def _declare_additional_file(name: str) -> Field[ObservedCgroup]:
 
 
 def _choose_rule(file: str) -> Rule:
-    """Return how `lab diff` compares a cgroup file, judging by its name: ``cpu_stat`` is a counter, for example."""
+    """Return how `lab diff` compares a cgroup file, judging by the file's name.
+
+    For example, ``cpu_stat`` has counters that grow with time, so `lab diff` compares only whether they are zero.
+    """
     words = set(file.split("_"))
     if words & {"pressure", "procs", "threads", "numa"}:
         return NOT_COMPARED

@@ -27,7 +27,7 @@ of the terminal output and the plots.
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
-"""Matches the unit in a table entry such as ``0.5 CPU``. The article's figures have no unit, so comparisons drop it."""
+"""Matches the unit in a text such as ``0.5 CPU``, so that the text can be compared with a published number."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,10 +51,10 @@ class Measurement:
 
 @dataclass(frozen=True, slots=True)
 class TableSubject:
-    """Identifies the value in a table entry, so that a report can add the figure from the article about the bug.
+    """The key with which a report looks up the number that the article about the bug published for a table entry.
 
-    ``quantity`` is the value's name, such as ``CPU received``. ``pod`` is empty for a value of the node. ``template``
-    is the format string for the article's numbers.
+    ``quantity`` is the name of what was measured, such as ``CPU received``. ``pod`` is empty for a value of the node.
+    ``template`` is the format string for the article's number.
     """
 
     pod: str
@@ -66,11 +66,12 @@ class TableSubject:
 class Entry:
     """One formatted value of a table.
 
-    * ``column``: empty if the table has a single value per row and Kubernetes version
+    * ``row``: the texts that identify its row, such as ``("web",)``
+    * ``column``: the heading of its column, such as "Received"; empty if each row has only one value per version
     * ``is_default``: the value is uninteresting, such as a ``memory.min`` of 0; rows and columns with only such values
       are omitted
-    * ``subject``: identifies the value, so that a report can look it up in the article about the bug
-    * ``published``: the figures that the report found in that article
+    * ``subject``: the key for looking the value up in the article about the bug
+    * ``published``: the numbers that the report found in that article
     """
 
     row: tuple[str, ...]
@@ -104,9 +105,9 @@ class Entry:
         return self.text != UNKNOWN
 
     def format_published(self) -> str:
-        """Return what the article about the bug gives for this value, such as ``10.6 to 14.3``.
+        """Return the number that the article about the bug published for this value, such as ``10.6 to 14.3``.
 
-        Return an empty string if the article has no figure for the value.
+        Return an empty string if the article has none.
         """
         texts = [point for point in self.published if isinstance(point, str)]
         numbers = [point for point in self.published if not isinstance(point, str)]
@@ -115,7 +116,10 @@ class Entry:
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
-        """Return the figure from the article about the bug if it differs from this entry, or else an empty string."""
+        """Return the number that the article about the bug published, but only if the lab measured something else.
+
+        Otherwise return an empty string.
+        """
         published = self.format_published()
         value = _UNIT.sub("", self.text)
         return "" if published == value else published
