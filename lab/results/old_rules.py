@@ -26,7 +26,7 @@ from lab.stages.common.admissions.records import read_admissions
 
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """The releases of the lab that did not record gaps in stored logs, such as dropped lines or masked Secrets."""
-_REAL_IMAGES = "script/pod_watch.py"
+_LOG_SCRIPT = "script/pod_watch.py"
 """The node script by which to recognise a measurement from lab 0.4.0 or earlier that stored container logs.
 
 Those releases used the script only for pods that ran their real images, and only such pods had their logs stored.
@@ -55,7 +55,7 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
     """
     raw = attempt.raw()
     rules = []
-    if attempt.release in _RELEASES_WITHOUT_GAPS and _REAL_IMAGES in attempt.stamp.inputs:
+    if attempt.release in _RELEASES_WITHOUT_GAPS and _LOG_SCRIPT in attempt.stamp.inputs:
         rules.append(OldRule.WHOLE_TAILS)
         if _may_have_secrets(attempt, raw, folder):
             rules.append(OldRule.BARE_MASKS)

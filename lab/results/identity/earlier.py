@@ -22,7 +22,7 @@ from lab.manifest.numbers import convert_numerals
 from lab.manifest.pods import build_from_template, build_pod
 from lab.manifest.workloads import Workload
 from lab.results.identity import recorded
-from lab.results.identity.revisions import SOURCES, WRITTEN_LOADS, find_revision, may_have_same_sources
+from lab.results.identity.revisions import FIRST_WITH_WRITTEN_LOADS, SOURCES, find_revision, may_have_same_sources
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.cpu import loads
@@ -34,12 +34,12 @@ LAST_RETIRED_REVISION = 9
 
 For example, the lab used to make ``automountServiceAccountToken`` default to false.
 """
-SAME_RENDERING = 13
+FIRST_WITH_SAME_RENDERING = 13
 """Since this revision of its measuring method, the lab has rendered pods as it does today.
 
 Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's Pod Security labels.
 """
-COPIES = 14
+FIRST_WITH_COPIES = 14
 """Since this revision of its measuring method, the lab has copied objects out of ``kube-*`` namespaces.
 
 For example, the lab runs a pod from ``kube-system`` in another namespace, so it copies the pod's ConfigMap there.
@@ -85,11 +85,11 @@ def _restore_rendering(experiment: Experiment, revision: int) -> Experiment:
 
     If nothing differs, the same object is returned, because rendering again is slow.
     """
-    if revision < COPIES and any(
+    if revision < FIRST_WITH_COPIES and any(
         case.written_namespace.startswith(SYSTEM_PREFIX) for case in experiment.cases.values()
     ):
         experiment = replace(experiment, leaves_objects_behind=True)
-    if revision >= SAME_RENDERING:
+    if revision >= FIRST_WITH_SAME_RENDERING:
         return experiment
     if experiment.secured_namespaces:
         cases = {name: structs.replace(case, security_namespace="") for name, case in experiment.cases.items()}
@@ -107,7 +107,7 @@ def _omit_tolerations(workload: Workload) -> JSON:
 
 
 def _predates_written_loads(attempt: Attempt) -> bool:
-    return attempt.stage == "cpu" and find_revision(attempt) < WRITTEN_LOADS
+    return attempt.stage == "cpu" and find_revision(attempt) < FIRST_WITH_WRITTEN_LOADS
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:

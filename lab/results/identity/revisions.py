@@ -32,9 +32,9 @@ REVISION = "revision"
 
 The revision is a counter that increases when the lab changes how it measures.
 """
-WRITTEN_LOADS = 10
+FIRST_WITH_WRITTEN_LOADS = 10
 """Since this revision of the measuring method, the cpu stage has run the user's CPU load instead of the lab's own."""
-STEADY_FILES = 10
+FIRST_WITH_STEADY_FILES = 10
 """Since this revision of the measuring method, the eviction stages have waited for pods that write files.
 
 The wait ends when the pod's working set stops growing.
@@ -229,7 +229,7 @@ def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
 
     The page cache of those files may not yet have counted towards the pod's working set.
     """
-    if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= STEADY_FILES:
+    if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= FIRST_WITH_STEADY_FILES:
         return False
     for pod in list_mappings(recorded.read_json(attempt, "raw/1-pods-before.json"), "items"):
         spec = get_mapping(pod, "spec")
@@ -393,7 +393,7 @@ CHANGES = (
         affects=_submits_under_admission_objects,
     ),
     RevisionChange(
-        revision=WRITTEN_LOADS,
+        revision=FIRST_WITH_WRITTEN_LOADS,
         name="loads",
         before="the cpu stage replaced the written loads with one busy process, and one per CPU in the neighbour",
         affects=_had_load_replaced,

@@ -8,7 +8,7 @@ import pytest
 from lab.core.model import EXIT_OK
 from lab.experiment.loading import read_experiment
 from lab.experiment.loads import SPIN
-from lab.results.identity.revisions import CURRENT, WRITTEN_LOADS, list_missed_changes
+from lab.results.identity.revisions import CURRENT, FIRST_WITH_WRITTEN_LOADS, list_missed_changes
 from lab.results.store import Store
 from lab.stages.cpu.loads import Demand, describe_demand
 from lab.stages.cpu.stage import STAGE
@@ -75,6 +75,6 @@ def test_a_load_that_was_edited_later_is_not_blamed_on_a_release(clone):  # noqa
     edit(clone / "manifests/cases.toml", "busy = 1", "busy = 2")
     experiment = read_experiment(clone)
     attempt, *_ = Store(experiment.results).attempts(stage="cpu")
-    earlier = replace(attempt, extra=attempt.extra | {"revision": WRITTEN_LOADS - 1})
+    earlier = replace(attempt, extra=attempt.extra | {"revision": FIRST_WITH_WRITTEN_LOADS - 1})
 
     assert "loads" not in [change.name for change in list_missed_changes(earlier, experiment)]
