@@ -56,7 +56,7 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """How the measurement differs from a new run with the same flags and the experiment's current files."""
+        """The inputs of the measurement, such as manifests, that would be different if it were repeated now."""
         return compare_with_today(self.attempt, self.identity, self.experiment)
 
     @property
@@ -70,13 +70,13 @@ class Candidate(Generic[Stored]):
 
 
 def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate[Stored]], bool]:
-    """Pick the stored measurement to show in each column of a stage's table.
+    """Pick which of the user's measurements to show in each column of a stage's table.
 
-    ``cells`` has one list of candidates for each column (a Kubernetes version with feature gates), sorted by
-    :func:`rank`. A column is skipped if the user has not measured it.
+    ``cells`` has a list of candidates for each column (a Kubernetes version with feature gates), sorted by
+    :func:`rank`. Results that ship with the lab are never picked here, so a column that has only those is skipped.
 
     Return the picked measurements and a boolean. The boolean is True if the measurements have different inputs, such as
-    an edited manifest, so that reports must refuse the table.
+    an edited manifest. Reports then refuse to show the table.
     """
     cells = [ranked for ranked in cells if not ranked[0].attempt.is_reference]
     fitting = [list_samples(ranked) for ranked in cells]
@@ -112,10 +112,10 @@ def _list_with_same_files(head: Candidate[Stored], ranked: Sequence[Candidate[St
 
 
 def _find_shared_flags(cells: Sequence[Sequence[Candidate[Stored]]]) -> list[Candidate[Stored]]:
-    """Pick one measurement for each column of a table, such that all share their files, ``--reps`` and ``--order``.
+    """Pick one measurement for each Kubernetes version, so that all were made with identical manifests and flags.
 
-    ``cells`` has a list of candidates for each column, that is, for each Kubernetes version. If several selections are
-    possible, return the one that contains the newest measurement. If none is possible, return an empty list.
+    ``cells`` has a list of candidates for each version. If several selections are possible, return the one that
+    contains the newest measurement. If none is possible, return an empty list.
     """
     for newest in sorted(chain.from_iterable(cells), key=lambda candidate: rank(candidate.attempt)):
         table = [sample for samples in cells for sample in samples if not sample.compare(newest)]

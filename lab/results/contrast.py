@@ -43,7 +43,7 @@ class Contrast:
     environment: tuple[str, ...] = ()
     release: tuple[str, ...] = ()
     circumstances: tuple[str, ...] = ()
-    """The differences that still allow two measurements to share a table, such as ``containerd (2.1.9 / 2.2.0)``."""
+    """The minor differences, such as ``containerd (2.1.9 / 2.2.0)``. Despite these, measurements may share a table."""
     disturbances: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     """The warnings on the verdicts of the claims in CLAIM.md, each as ``claim ID on VERSION: warning``."""
@@ -60,9 +60,10 @@ class Contrast:
 
 
 def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contrast:
-    """Compare two measurements of one stage, and return texts on their differences other than Kubernetes itself.
+    """Return what, apart from the Kubernetes version, could explain why two measurements of a stage differ.
 
-    An example is ``containerd (2.1.9 / 2.2.0)``. The result also names any disturbance, such as CPU steal time.
+    The result has texts for a report. They name other differences, such as ``containerd (2.1.9 / 2.2.0)``, and
+    disturbances, such as CPU steal time.
     """
     old = identify(first, experiment)
     new = identify(second, experiment)
@@ -94,7 +95,11 @@ def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
-    """Merge the texts of several comparisons, such as ``containerd (2.1.9 / 2.2.0)``, and keep each text once."""
+    """Merge several lists of caveats for a report into one, without duplicates.
+
+    Each of ``contrasts`` says why a pair of measurements may not be comparable, in texts such as
+    ``containerd (2.1.9 / 2.2.0)``.
+    """
     texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}
     for part in contrasts:
         for name, collected in texts.items():

@@ -69,9 +69,10 @@ class ResultGrid(Generic[Stored]):
     """
     winners: Sequence[Candidate[Stored]]
     mixed: Sequence[Sequence[Candidate[Stored]]]
-    """Sets of the user's measurements that belong in one table but have different inputs, so reports refuse them.
+    """The tables that reports refuse to show, because their measurements were made with different files or flags.
 
-    Such a set arises if the user edits a manifest and then measures only some of the Kubernetes versions again.
+    For example, the user edits a manifest, and then measures only one of two Kubernetes versions again. Each item has
+    the measurements of one such table.
     """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
@@ -93,10 +94,10 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def trials(self) -> list[Stored]:
-        """The user's measurements that reports omit only because the rest of the table has other sampling flags.
+        """The measurements that reports omit because the user made them with an unusual ``--reps`` or ``--order``.
 
         For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``. The
-        table keeps the results of ``--reps 3``, and the new measurement is a trial. The same applies to ``--order``.
+        table keeps the results of ``--reps 3``, and the new measurement is a trial.
         """
         trials = []
         for winner in self.winners:
@@ -118,7 +119,7 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def removed_stages(self) -> list[str]:
-        """The stages that the user has measured, and that the experiment does not have."""
+        """The stages that the user has measured, but that the experiment no longer has."""
         attempts = [newest.attempt for newest, *_ in self.candidates.values() if not newest.attempt.is_reference]
         return sorted({attempt.stage for attempt in attempts if self._is_removed(attempt)})
 
@@ -141,9 +142,10 @@ class ResultGrid(Generic[Stored]):
     def standings(self) -> list[Standing]:
         """The state, such as CURRENT or MISSING, of each stage on each Kubernetes version and node type.
 
-        Only the versions and node types that the user has run are listed. Each entry also says whether it needs a run.
-        One result per stage and version is enough: if ``cpu`` on v1.37.1 is missing both locally and on a droplet, only
-        the local entry needs a run.
+        Only the versions and node types that the user has run are listed.
+
+        Each entry also says whether it needs a run. If a result is missing on several node types, the lab asks for only
+        one run, and prefers a local node because it costs nothing.
         """
         user_groups = [group for group in self.groups if not group.is_reference]
         measured = [standing for group in user_groups for standing in group.standings]
@@ -162,8 +164,8 @@ class ResultGrid(Generic[Stored]):
     def find_better_kinds(self) -> dict[Facts, Facts]:
         """Map each node type on which a stage failed to a better node type, on which the same stage succeeded.
 
-        For example, a small droplet size could map to a larger one. Both measurements must have the same Kubernetes
-        version and provider.
+        For example, a small droplet size could map to a larger one. The stage must have succeeded with the same
+        Kubernetes version and provider.
         """
 
         def identify(standing: Standing) -> tuple[object, ...]:
@@ -188,13 +190,13 @@ class ResultGrid(Generic[Stored]):
     def look_up(
         self, cell: Cell, stage: str, plan: Callable[[], Identity], *, with_reference: bool = False
     ) -> Standing:
-        """Return whether a stage has an up-to-date result on one Kubernetes version, with that result if it exists.
+        """Look up the stored result of a stage on one Kubernetes version, and compare it with a planned run.
 
-        A result with the ``--reps`` and ``--order`` of the planned run is preferred. With ``with_reference``, the
-        results that ship with the lab count too.
+        The returned object has the state, such as CURRENT or MISSING, and the result if there is one. With
+        ``with_reference``, the results that ship with the lab count too.
 
-        ``plan`` returns the input hashes and the node type of the planned run. Calling it may query the cloud provider,
-        so it is called only if there are results to compare.
+        ``plan`` is a function that returns the planned run's input hashes and node type. It may query the cloud
+        provider, so it is called only if there are results to compare.
         """
         winners = [winner for winner in self.winners if winner.key[1:] == (stage, cell)]
         winners = [winner for winner in winners if with_reference or not winner.attempt.is_reference]

@@ -17,9 +17,9 @@ from lab.results.store import Attempt, Store
 class Offer:
     """A measurement from another results folder, and the decision on importing it.
 
-    ``is_new`` is False if the local folder already has the measurement. ``prior`` lists the predictions that had been
-    written in CLAIM.md when the measurement started. ``attempt.is_counted`` is False if the measurement will not count,
-    for example because a prediction was written only afterwards.
+    ``is_new`` is False if the local folder already has the measurement. ``prior`` lists the predictions that CLAIM.md
+    already had before the measurement. ``attempt.is_counted`` is False if the summary will ignore the measurement, for
+    example because a prediction was written only afterwards.
     """
 
     attempt: Attempt
@@ -32,8 +32,8 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
 
     ``known`` has the measurements in the local folder. An Offer is marked as new if ``known`` lacks the measurement.
 
-    An Offer is also marked as new if it can replace a local copy that does not count. A copy does not count if CLAIM.md
-    had uncommitted changes when the copy was stored, for example.
+    An Offer is also marked as new if the local copy is excluded from the summary, but the offered copy would be
+    included.
     """
     seen = {attempt.measurement for attempt in known}
     valid = {attempt.measurement for attempt in known if attempt.is_counted}

@@ -43,10 +43,9 @@ class PriorClaims:
 
 
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
-"""The result of :func:`find_prior_claims` if CLAIM.md was first committed only after the measurement.
+"""A sentinel that means: nothing is known about which predictions CLAIM.md had when a measurement was made.
 
-No claim in the file can then be shown to predate the measurement, so the value lists none. It is never written to
-``claims.json``.
+It is used if the Git history of CLAIM.md begins only after the measurement. It is never written to ``claims.json``.
 """
 
 
@@ -89,10 +88,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
-    """For each measurement in storage format 1 or 2, write to ``claims.json`` which claims CLAIM.md had at the time.
+    """Give each measurement in storage format 1 or 2 a record of the claims that CLAIM.md had at the time.
 
-    These formats did not record the claims, so they are looked up, for example in the Git history of CLAIM.md. If the
-    lookup gives only a guess, the guess is written only with ``store_assumed``.
+    These formats lack that record, so the claims are looked up, for example in Git, and written to ``claims.json``. If
+    the lookup gives only a guess, the guess is written only with ``store_assumed``.
     """
     for attempt in attempts:
         prior = find_prior_claims(attempt, file)

@@ -27,19 +27,19 @@ from lab.stages.common.admissions.records import read_admissions
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """The releases of the lab that did not record gaps in stored logs, such as dropped lines or masked Secrets."""
 _LOG_SCRIPT = "script/pod_watch.py"
-"""The node script by which to recognise a measurement from lab 0.4.0 or earlier that stored container logs.
+"""The name of the node script that collected container logs up to lab 0.4.0.
 
-Those releases used the script only for pods that ran their real images, and only such pods had their logs stored.
+If a measurement of that time lists this script among its inputs, the measurement includes such logs.
 """
 _LAST_WITH_WRITTEN_RESTARTS = 5
-"""Up to this revision of its measuring method (lab 0.7.1), the lab reported ``restartCount`` without correction.
+"""The last revision of the lab's measuring method that reported a container's ``restartCount`` as it was.
 
-An eviction can raise that count, although the container has not restarted.
+An eviction can raise that count without any restart, so later revisions correct it.
 """
 _LAST_WITH_ONLY_SNAPSHOTS = 7
-"""Up to this revision of its measuring method, the lab did not watch pods between the steps of an experiment.
+"""The last revision of the lab's measuring method that did not watch pods between the steps of an experiment.
 
-It read their status once after each step, and so could miss a brief change.
+The lab then read their status once after each step, and so could miss a brief change.
 """
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
@@ -47,9 +47,8 @@ _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
     """Return a stored measurement's raw files by name, with markers that tell the parsers to apply old rules.
 
-    A measurement must be parsed as the release of the lab that made it did. For example, early releases counted an
-    eviction as a restart. Parsers see only the raw files, so each marker is an empty file, such as
-    ``written-restarts``.
+    An old measurement keeps the parsing rules of its time. For example, early releases of the lab counted an eviction
+    as a restart. Parsers see only the raw files, so each marker is an empty file, such as ``written-restarts``.
 
     ``folder`` is the experiment's folder.
     """
@@ -69,7 +68,7 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
 
 
 def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
-    """Return whether a stored measurement may have applied a Secret, so that ``***`` in its output may hide a value.
+    """Return whether a stored measurement may have included a Secret. The lab masks a Secret's values as ``***``.
 
     A measurement records the names of its manifests but not their kinds, so the kinds are looked up in the experiment's
     current files. If a manifest that could be a Secret has been edited or removed since, the answer is True.

@@ -56,7 +56,7 @@ class Standing:
     changes: tuple[str, ...] = ()
     """The user's inputs that have changed since the stored measurement was made, such as ``manifest/web``."""
     has_other_release: bool = False
-    """Whether the stored result came from a release of the lab that measured, or set up the node, differently.
+    """Whether this release of the lab would measure or set up the node in another way than for the stored result.
 
     It can be true even if ``state`` is CHANGED or FAILED, which take precedence over OTHER_RELEASE.
     """
@@ -64,7 +64,7 @@ class Standing:
     """Whether the stage lacks a usable result and a new run could give one. ``--missing`` runs only such stages."""
 
     def explain(self, experiment: Experiment) -> str:
-        """Return the state in a few words, such as ``not measured yet`` or ``changed: manifests/pod.yaml.j2``."""
+        """Describe the state of a stage's result, as in ``not measured yet`` or ``changed: manifests/pod.yaml.j2``."""
         if self.state is State.FAILED and self.attempt and self.attempt.has_later_claims and not self.attempt.problem:
             return "a claim is new or has changed"
         if self.state is State.CHANGED and self.attempt:

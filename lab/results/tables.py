@@ -1,8 +1,7 @@
-"""Arrange the selected attempts (stored measurements) in tables, one for each stage, in the order of the reports.
+"""Arrange stored measurements in one table for each stage, and group the tables by the type of node.
 
-:class:`StageTable` enforces that the attempts in a table have the same stage, input hashes and node setup. The user's
-attempts are never in the same group of tables as attempts that ship with the lab. A headline, count or range of values
-therefore never mixes the two kinds.
+A table never mixes measurements with different inputs, such as a manifest before and after an edit. A group never mixes
+the user's measurements with those that ship with the lab. Reports draw their conclusions from one group at a time.
 """
 
 from __future__ import annotations
@@ -76,7 +75,7 @@ class StageTable:
 
     @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
-        """The changes to the lab's measuring method that this table's results predate, and that would affect them."""
+        """The changes to the lab's measuring method that came after this table's results and that matter for them."""
         return self.identities[self.attempts[0].cell.name].missed_changes
 
     @property
@@ -150,9 +149,10 @@ class Group:
 
     @property
     def is_superseded(self) -> bool:
-        """Whether reports show these tables only as a supplement, because their stages have more current tables.
+        """Whether these result tables have been superseded by others for the same stages and type of node.
 
-        For example, an old release of the lab measured these tables, and a new release has measured the same stages.
+        For example, an old release of the lab measured these tables, and a new release has measured other Kubernetes
+        versions. Reports show superseded tables in a separate section.
         """
         return bool(self.main_tables)
 
@@ -189,10 +189,7 @@ class Group:
 
     @property
     def standings(self) -> list[Standing]:
-        """For each measurement in these tables, whether it is up to date or its manifests have since been edited.
-
-        The other possible states, such as FAILED, are listed in :class:`State`.
-        """
+        """The state of each measurement in this group of tables, such as CURRENT, CHANGED (edited since) or FAILED."""
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
@@ -230,8 +227,8 @@ def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple
 def form_groups(standings: Sequence[Standing]) -> tuple[Group, ...]:
     """Arrange results in a table for each stage, and group the tables by node type.
 
-    The user's results come before those that ship with the lab. Apart from that, the node type with the most up-to-date
-    results comes first.
+    The user's results come before those that ship with the lab. Apart from that, node types are sorted by their number
+    of up-to-date results, highest first.
     """
     pairs = [((standing.kind, standing.attempt.is_reference), standing) for standing in standings if standing.attempt]
     origins = []

@@ -47,7 +47,7 @@ def warn(plan: Plan, lab: Lab) -> None:
 
 
 def find_starvation(node: Node) -> Starvation | None:
-    """Watch a local node for five seconds, and return measurements that show it to be short of CPU time.
+    """Check for five seconds whether a local node is short of CPU time. If it is, return the evidence.
 
     Return None if the node has enough CPU time or cannot be watched. The caller uses this to explain a timeout outside
     the stages, for example during the boot or the installation of Kubernetes.

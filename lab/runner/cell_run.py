@@ -46,7 +46,7 @@ class CellRun:
         self._is_reconnecting = False
 
     def get_cluster(self) -> Cluster:
-        """Return the cluster, for the steps that follow the installation."""
+        """Return the node's cluster. Call this only after Kubernetes has been installed."""
         assert self.cluster is not None
         return self.cluster
 

@@ -1,4 +1,4 @@
-"""Pin a User-Mode Linux node to one core of this machine while one core is enough for the node's pods.
+"""Pin a User-Mode Linux node to one core of this machine, as long as one core is enough for the node's pods.
 
 Every system call in such a node switches between two processes of this machine. The switch is faster if both processes
 share a CPU, because no other CPU has to wake up. The node also gets the SCHED_BATCH policy, so that the woken process

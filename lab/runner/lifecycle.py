@@ -282,9 +282,9 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise an ``error`` that occurred while the lab prepared a node for the user (``--keep``).
+    """Raise an ``error`` that occurred after the stages, while the lab handed the node over to the user (``--keep``).
 
-    If an earlier error has already ended the measurement, only print ``error``, so that it does not hide the earlier
+    If a stage has already failed with an error of its own, only print ``error``, so that it does not hide the first
     one.
     """
     if not run.has_aborted:

@@ -48,7 +48,7 @@ def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
 
 
 def allows_confinement(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether the node may be confined (pinned) to one core, because that is enough for the stage's pods."""
+    """Return whether one core of the host is enough for the stage's pods, so that the node may be pinned to one."""
     return stage.fits_one_core and not asks_for_contention(stage, experiment)
 
 

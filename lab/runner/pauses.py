@@ -26,7 +26,10 @@ MOST_DRIFT = 0.1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pause:
-    """A period in which the lab, the node or the connection stood still. ``noticed`` is a time in ISO 8601, UTC."""
+    """A period in which the lab or the node was frozen, as on a suspended laptop, or the connection was down.
+
+    ``noticed`` is the time at which the lab detected the pause, in ISO 8601 and UTC.
+    """
 
     cause: str
     seconds: float

@@ -63,7 +63,7 @@ class Preparation(Protocol):
         """
 
     def isolate(self, kubectl: Kubectl) -> None:
-        """Make a cluster that stays running (``--keep``) reject objects that would give pods access to the node."""
+        """Configure a cluster to reject pods with access to the node, such as privileged pods, for ``--keep``."""
 
     def mask(self, experiment: Experiment, text: str) -> str:
         """Mask the experiment's Secrets in a message."""

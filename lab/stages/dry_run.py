@@ -86,7 +86,7 @@ class DryRun:
 
 
 def parse(raw: Raw) -> Mapping[str, DryRun]:
-    """Return the responses by the name of the pod."""
+    """Return the API server's response to each dry run, keyed by pod name."""
     dry_runs = {}
     for number, line in enumerate(raw[FILE].splitlines(), start=1):
         record = json.loads(line)
@@ -105,7 +105,7 @@ def parse(raw: Raw) -> Mapping[str, DryRun]:
 def _read_class(record: JSON) -> str:
     """Return the QoS class in a stored response to a dry run, such as ``Burstable``.
 
-    Return an empty string for a response that `lab try` stored, because the submitted object may not be a pod.
+    `lab try` stores responses in another format, for objects of all kinds. For those, return an empty string.
     """
     return "" if "result" in record else str(json.loads(record["stdout"])["status"]["qosClass"])
 
@@ -127,7 +127,7 @@ RECORD = Record[Mapping[str, DryRun]]([Collection("pods", POD, lambda dry_runs: 
 
 
 def tables(dry_runs: Mapping[str, DryRun], labels: Labels) -> list[Table]:
-    """Return two tables: how many pods were admitted and refused, and which pods some version refuses."""
+    """Return two tables: the numbers of admitted and refused pods, and the names of the refused pods."""
     accepted = sum(pod.is_accepted for pod in dry_runs.values())
     counts = [Entry(("admitted",), str(accepted)), Entry(("refused",), str(len(dry_runs) - accepted))]
     answers = []

@@ -179,7 +179,10 @@ def format_with_unit(value: Scalar, unit: str) -> str:
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
-    """Return notes on the values that differ from the kubelet's and runtime's formulas, and on reserved memory."""
+    """Return a note for each cgroup or OOM value that differs from what the lab predicts for it.
+
+    If the kubelet reserves memory for the system, another note gives the resulting memory limit of all pods.
+    """
     unexpected = []
     for name, pod in node.pods.items():
         label = labels.get(name, name)
@@ -205,7 +208,7 @@ def remarks(node: NodeSnapshot) -> list[str]:
 
 
 def estimate_seconds(experiment: Experiment, options: Options) -> float:
-    """Return the stage's expected duration: 5 s, or longer if no class stage has started the pods before it."""
+    """Return the stage's expected duration: 5 s if it can reuse the pods of the ``class`` stage, or else longer."""
     is_alone = bool(experiment.stages) and "class" not in experiment.stages
     return qos_class.STAGE.seconds(experiment, options) if is_alone else 5.0
 

@@ -175,7 +175,7 @@ class QuotaAdmission:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaAnswers:
-    """The results of the quota stage: the responses to each pod and the ``spec`` of each ResourceQuota, by name."""
+    """The results of the quota stage: the API server's responses by pod name, and each ResourceQuota's ``spec``."""
 
     pods: Mapping[str, QuotaAdmission]
     quotas: Mapping[str, JSON]

@@ -4,8 +4,8 @@ All code that reads results uses :func:`compare` for this. Attempts can differ i
 
 * ``inputs``: what the user controls, such as a manifest
 * ``environment``: the type of node, such as its number of CPUs
-* ``setup``: the lab's kernel build, and whether Services ran (see :mod:`.node_setup`)
-* ``release``: the lab's own node scripts and constants, how the lab renders a pod, or what a step does
+* ``setup``: the lab's kernel build, and whether kube-proxy and CoreDNS ran (see :mod:`.node_setup`)
+* ``release``: how the lab itself works, such as its node scripts or how it renders a pod
 
 For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
 
@@ -19,14 +19,14 @@ The user edits the pod. That changes an input, and the summary refuses to mix th
 >>> compare_with({"manifest/web": "a8e2"})
 IdentityDifference(inputs=('manifest/web',), environment=(), setup=(), release=())
 
-The user takes a larger node, or a release of the lab changes a node script. Each gets a table of its own:
+The user takes a larger node, or a release of the lab changes a node script. The new result gets a separate table:
 
 >>> compare_with({}, vcpus="4")
 IdentityDifference(inputs=(), environment=('vcpus',), setup=(), release=())
 >>> compare_with({"script/pod_cgroups.py": "1c13"})
 IdentityDifference(inputs=(), environment=(), setup=(), release=('script/pod_cgroups.py',))
 
-If it was the user who edited that script, as the third argument says, the change is listed under ``inputs``:
+If it was the user who edited that script, the change is listed under ``inputs`` instead:
 
 >>> edited = identify_plan(Stamp(inputs=inputs | {"script/pod_cgroups.py": "1c13"}), {}, ["pod_cgroups.py"])
 >>> compare(attempt, edited).inputs
@@ -64,9 +64,9 @@ FLAG_BY_INPUT = {"param/order": "--order", "param/pairs": "--reps", "param/repet
 RUN_INPUTS = (*FLAG_BY_INPUT, "image/")
 """Name prefixes of the inputs that come from flags such as ``--reps`` or from image digests, not from files."""
 SETTING_PREFIXES = ("stages/", "cases/")
-"""Name prefixes of the inputs that are settings from cases.toml, such as ``stages/class.pods``.
+"""A measurement stores its settings from cases.toml under keys with these prefixes, as in ``stages/class.pods``.
 
-:meth:`lab.stages.common.contract.Stage.list_settings` produces them.
+:meth:`lab.stages.common.contract.Stage.list_settings` produces the keys.
 """
 LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 
@@ -75,10 +75,10 @@ LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 class Identity:
     """Everything that decides whether two measurements of a stage are comparable: inputs, settings and node.
 
-    * ``stamp``: the hashes of all inputs, such as manifests and node scripts, as the measurement recorded them
-    * ``inputs``: only the user's inputs; an unedited manifest has the hash that today's lab computes for it
+    * ``stamp``: the hashes of all inputs, such as manifests and node scripts
+    * ``inputs``: the hashes of only those inputs that the user controls, such as manifests
     * ``settings``: values from cases.toml, such as a stage's list of pods; early measurements did not record them
-    * ``missed_changes``: later changes to the lab that would have affected the measurement; each is also in ``stamp``
+    * ``missed_changes``: what the lab has since changed in how it makes such a measurement
     * ``is_legacy``: the measurement has storage format 1 or 2, from releases that rendered pods differently
     * ``is_edited``: the manifests have changed since the measurement
     """

@@ -28,19 +28,22 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""Up to this revision of its measuring method, the lab ran pod templates without what a controller adds to a pod."""
+"""The last revision of the lab's measuring method that ran a workload's pod template exactly as it is written.
+
+Later revisions add the fields that the workload's controller would add.
+"""
 LAST_RETIRED_REVISION = 9
-"""Up to this revision of its measuring method, the lab may have edited pods in ways that it no longer does.
+"""The last revision of the lab's measuring method that may have edited pods in ways that the lab no longer does.
 
 For example, the lab used to make ``automountServiceAccountToken`` default to false.
 """
 FIRST_WITH_SAME_RENDERING = 13
-"""Since this revision of its measuring method, the lab has rendered pods as it does today.
+"""The first revision of the lab's measuring method that renders pods as the current one does.
 
 Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's Pod Security labels.
 """
 FIRST_WITH_COPIES = 14
-"""Since this revision of its measuring method, the lab has copied objects out of ``kube-*`` namespaces.
+"""The first revision of the lab's measuring method that copies objects out of ``kube-*`` namespaces.
 
 For example, the lab runs a pod from ``kube-system`` in another namespace, so it copies the pod's ConfigMap there.
 """
@@ -111,10 +114,10 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return the recorded inputs of a stored measurement, with a marker added that early releases did not record.
+    """Return the recorded inputs of a stored measurement, and fill in one input that old cpu measurements lack.
 
-    The marker says that the user chose the number of busy processes in the cpu stage's competing pod. It is added to an
-    old cpu measurement only if the experiment's ``current`` inputs have it.
+    That input says whether the user has configured the CPU load of the competing pod. It is copied from ``current``,
+    the experiment's inputs as they are now. Otherwise its absence would look like an edit by the user.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
@@ -124,10 +127,11 @@ def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
 def _update_replaced_loads(
     stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
 ) -> dict[str, Any]:
-    """Return today's manifest hash for each pod of an old cpu measurement that the user has not edited since.
+    """Return new manifest hashes for an old cpu measurement, so that its unedited pods do not look edited.
 
-    The cpu stage used to run its own busy loops in every pod, whatever load the user had configured. A pod's stored
-    hash can therefore differ from today's although the user has changed nothing.
+    The cpu stage used to write its own busy loop into the command of every pod. It now keeps the user's load, so the
+    same source file can give another manifest and hash. The result has the current hash of each pod whose source is
+    unchanged.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}

@@ -26,19 +26,16 @@ from lab.stages.cpu import loads
 from lab.stages.eviction.threshold import LONG_GRACE_S, select_threshold
 
 SOURCES = "sources"
-"""The key in ``Attempt.extra`` that holds the digest of the experiment's ``manifests/`` (its ``source_digest``)."""
+"""The key in ``Attempt.extra`` that holds the hash of the experiment's ``manifests/`` folder."""
 REVISION = "revision"
 """The key in ``Attempt.extra`` that holds the revision of the lab's measuring method, such as 14.
 
 The revision is a counter that increases when the lab changes how it measures.
 """
 FIRST_WITH_WRITTEN_LOADS = 10
-"""Since this revision of the measuring method, the cpu stage has run the user's CPU load instead of the lab's own."""
+"""The first revision of the lab's measuring method in which the cpu stage runs the CPU load that the user set."""
 FIRST_WITH_STEADY_FILES = 10
-"""Since this revision of the measuring method, the eviction stages have waited for pods that write files.
-
-The wait ends when the pod's working set stops growing.
-"""
+"""The first revision of the lab's measuring method that waits for a pod to finish writing files before an eviction."""
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 """Parts of a container's command which show that the container wrote files. They are looked for in old results."""
@@ -48,9 +45,9 @@ FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 class RevisionChange:
     """A change in how the lab measures, such as adding a DaemonSet's tolerations to its pod.
 
-    ``revision`` is the number of the measuring method that introduced the change. ``before`` describes the earlier
-    behaviour, as in "the pod of a DaemonSet lacked the tolerations". ``affects`` returns whether the change would have
-    made a difference to a given stored measurement.
+    ``revision`` is the version number that the lab's measuring method got with this change. ``before`` describes the
+    earlier behaviour, as in "the pod of a DaemonSet lacked the tolerations". ``affects`` returns whether the change
+    would have made a difference to a given stored measurement.
     """
 
     revision: int
@@ -58,14 +55,17 @@ class RevisionChange:
     before: str
     affects: Callable[[Attempt, Experiment], bool]
     invalidates: bool = False
-    """Whether the lab, before this change, ran pods differently from how the user wrote them.
+    """Whether this change to the lab corrected a fault that made pods run differently from how the user wrote them.
 
-    If so, reports warn about each affected measurement, and ``--missing`` repeats it.
+    If so, reports warn about each affected measurement, and `lab run --missing` measures the stage again.
     """
 
 
 def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
-    """Report whether a step deleted a pod whose grace period is longer than one second."""
+    """Return whether the experiment deleted a pod whose termination grace period is longer than one second.
+
+    The first releases of the lab gave every deleted pod only one second to stop.
+    """
     deleted: set[str] = set()
     for step in recorded.read_steps(attempt):
         deleted.update(to_tuple(step.get("delete")))
@@ -179,10 +179,10 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old measurement is known to have applied a LimitRange or quota to the wrong namespace's pods.
+    """Return whether an old measurement is known to have applied a LimitRange or quota to the wrong pods.
 
-    The evidence is in the manifests, which name the pods' original namespaces. If the manifests have changed since the
-    measurement, that evidence is lost and the answer is False.
+    That could happen because the lab runs the pods of several namespaces in one. Only the manifests name the pods' own
+    namespaces, so the answer is False if the manifests have changed since the measurement.
     """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
@@ -249,10 +249,10 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the recorded container statuses of each pod for which the experiment waited until it reached ``state``.
+    """Return the recorded container statuses of the pods that the experiment waited for.
 
-    For example, if the experiment waited for ``pod web Running``, the state ``Running`` gives every recorded status of
-    the containers of ``web``.
+    ``state`` selects the waits. For example, ``Running`` selects the wait ``pod web Running``, and the result then has
+    every recorded status of the containers of ``web``.
     """
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
@@ -271,10 +271,10 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 
 
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old measurement may have kept waiting for ``pod NAME Running`` after the pod was Running.
+    """Return whether an old measurement waited for a pod to be Running, and a container of that pod had terminated.
 
-    Earlier releases of the lab also waited for the pod to be Ready. A pod with the lab's busybox image has no probes,
-    so it can be Running without being Ready only if one of its containers has terminated.
+    Such a pod is Running but not Ready. Earlier releases of the lab wrongly waited until it was Ready too. This check
+    applies only to pods with the lab's busybox image.
     """
     if experiment.node.real_images:
         return False
@@ -282,7 +282,7 @@ def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a pod in the steps stage had a readiness probe, and so may have been briefly ready or unready.
+    """Return whether a pod of the ``steps`` stage had a readiness probe, and so may have been briefly ready or unready.
 
     Earlier releases of the lab read a pod's status only at the end of each step, and could miss such a state.
     """
@@ -475,9 +475,9 @@ CURRENT = 14
 
 
 def find_revision(attempt: Attempt) -> int:
-    """Return the revision of the lab that made a stored measurement. The revision numbers the lab's way of measuring.
+    """Return the revision of the measuring method with which a stored measurement was made, such as 14.
 
-    The oldest measurements did not record a revision. They count as revision 2 if they have a digest of ``manifests/``,
+    The oldest measurements did not record a revision. They count as revision 2 if they have a hash of ``manifests/``,
     and otherwise as revision 1.
     """
     if REVISION in attempt.extra:
@@ -500,7 +500,7 @@ def _describe_unknown(revision: int) -> RevisionChange:
 
 
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[RevisionChange, ...]:
-    """Return the later changes to the lab's measuring method that would have affected a stored measurement."""
+    """Return the changes that the lab's measuring method has had since a stored measurement, if they matter for it."""
     revision = find_revision(attempt)
     if revision > CURRENT:
         return (_describe_unknown(revision),)
@@ -509,10 +509,10 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Revis
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
-    """Return the stamp (a measurement's input hashes) with an added entry for each of ``missed_changes``.
+    """Mark an old measurement as outdated, by adding entries to its stamp (the hashes of its inputs).
 
-    These are the later changes to the lab that would have affected the measurement. An entry has a name such as
-    ``behaviour/delete``, and makes the stamp differ from the stamp of a new measurement.
+    ``missed_changes`` lists what the lab now does differently for such a measurement. Each change adds one entry, such
+    as ``behaviour/tolerations``. The returned stamp therefore differs from that of any new measurement.
     """
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

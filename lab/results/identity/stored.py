@@ -29,10 +29,10 @@ INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 
 
 def identify(attempt: Attempt, experiment: Experiment) -> Identity:
-    """Return the conditions of a stored measurement, for comparison with others: input hashes, settings and node.
+    """Describe a stored measurement for comparison with others: return its input hashes, settings and node.
 
-    A new release of the lab can render an unedited manifest differently. So that this does not look like an edit, the
-    stored hash of such a manifest is replaced with today's hash.
+    A new release of the lab can render an unedited manifest differently, which must not look like an edit. For such a
+    manifest, the result has the current hash instead of the stored one.
     """
     if experiment.load_error:
         return _identify_alone(attempt, experiment.folder, experiment.load_error)
@@ -50,10 +50,7 @@ def describe_input_error(error: Exception) -> str:
 
 
 def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> Identity:
-    """Return the conditions of a stored measurement, taking the input hashes from ``stamp`` as they are.
-
-    The conditions also include the measurement's settings and its node.
-    """
+    """Describe a stored measurement for comparison with others, using the input hashes in ``stamp`` unchanged."""
     identity = identify_plan(stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
     missed_changes = list_missed_changes(attempt, experiment)
     return replace(
@@ -67,7 +64,7 @@ def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> I
 
 
 def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
-    """Return today's hash of each file that the measurement's stage uses, as in ``{"manifest/web": "63cb..."}``.
+    """Return the current hash of each input of the measurement's stage, as in ``{"manifest/web": "63cb..."}``.
 
     Inputs that come from flags, such as ``--reps``, or from container images are left out.
     """
@@ -81,7 +78,10 @@ def _hash_today(attempt: Attempt, experiment: Experiment) -> JSON:
 
 
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
-    """Return the conditions of a stored measurement without reading the experiment's files, which have an ``error``."""
+    """Describe a stored measurement for comparison with others, using only the data that was stored with it.
+
+    This is the fallback if the experiment's files cannot be read. ``error`` is the message that says why.
+    """
     identity = _identify_stamp(attempt, attempt.stamp, make_empty_experiment(folder, error))
     # Releases differ in the built-in cases that a stage uses.
     built_in = {f"manifest/{name}" for name in HELPERS}
@@ -104,13 +104,13 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the inputs, such as ``manifest/web``, that were edited after a stored measurement.
 
-    The tuple is also empty if the experiment's files cannot be read; see ``Identity.experiment_error``.
+    If the experiment's files cannot be read, return an empty tuple; see ``Identity.experiment_error``.
     """
     return compare_with_today(attempt, identify(attempt, experiment), experiment).inputs
 
 
 def compare_with_today(attempt: Attempt, identity: Identity, experiment: Experiment) -> IdentityDifference:
-    """Return how a stored measurement differs from a new run with the same flags and the experiment's current files."""
+    """Return which inputs of a stored measurement, such as manifests, would be different if it were repeated now."""
     if identity.experiment_error:
         return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs

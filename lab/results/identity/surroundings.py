@@ -24,10 +24,10 @@ UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the stage of ``attempt`` has a LimitRange or ResourceQuota that could apply to the wrong pods.
+    """Return whether an old release of the lab would have applied one of the stage's policies to the wrong pods.
 
-    The lab can run pods from several namespaces in a single namespace. A LimitRange written for ``team-a`` would then
-    also apply to a pod written for ``team-b``. This release of the lab prevents that, but earlier releases did not.
+    The lab can run pods from several namespaces in a single namespace. Old releases then applied a LimitRange or
+    ResourceQuota written for ``team-a`` to the pods written for ``team-b`` too.
     """
     stage = by_name[attempt.stage]
     return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
@@ -87,7 +87,7 @@ def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_exposed(attempt: Attempt) -> list[str]:
-    """Return which of the lab's own pods, ``probe`` and ``neighbour``, an old run created in the user's namespace."""
+    """Return the names of the lab's own pods that an old release ran in the user's namespace, such as ``probe``."""
     return [name for name in ("probe", "neighbour") if f"manifest/{name}" in attempt.stamp.inputs]
 
 

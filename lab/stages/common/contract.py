@@ -65,13 +65,15 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """If True, a verdict that the disturbance (such as CPU steal time) puts in doubt only gets a warning.
+    """True for old results, whose verdicts must stay as they were before the lab accounted for CPU steal time.
 
-    Normally such a verdict becomes UNKNOWN. The exception is for results from before the lab accounted for
-    disturbances.
+    If steal time could have changed such a verdict, the verdict gets a warning instead of becoming UNKNOWN.
     """
     is_severe: bool = False
-    """Whether the disturbance, such as CPU steal time, is so large that even unaffected verdicts get a warning."""
+    """Whether the disturbance, such as CPU steal time, changed the measured values enough to be worth a warning.
+
+    If so, a verdict gets a warning even if it would have been the same without the disturbance.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,7 +152,7 @@ class Stage(StagePods, Generic[ObservationT]):
 
     # Scheduling: when and where the stage runs, and whether it has to run again.
     quiet: bool = False
-    """Whether the stage needs the lab's machine for itself. Other local nodes then wait while the stage measures."""
+    """Whether the stage needs the host to be otherwise idle. Other local nodes then wait while the stage measures."""
     max_other_cores: float = MAX_OTHER_WORK
     """For a stage that needs an idle machine: how many CPU cores unrelated programs may use during a measurement.
 

@@ -18,11 +18,11 @@ from lab.experiment.substitution.decisions import Decision
 class Addition:
     """Something that the lab adds to an experiment and that affects measured values, such as its default quota.
 
-    If a prediction in CLAIM.md uses an affected value, its verdict gets a warning. These fields say what is affected:
+    If a prediction in CLAIM.md uses an affected value, its verdict gets a warning.
 
-    * ``decision``: the names of the values, such as a quota's ``answer``, and the text of the warning
-    * ``pods``: the names of the pods
-    * ``steps``: the names of the ``[[steps]]`` in cases.toml, or None for all of them
+    * ``decision``: describes the addition, with the text of the warning and the names of the affected values
+    * ``pods``: the names of the affected pods
+    * ``steps``: the names of the affected ``[[steps]]`` in cases.toml, or None for all of them
     """
 
     decision: Decision
@@ -31,8 +31,9 @@ class Addition:
     evictions: int = 0
     """The number of pods that are evicted because the lab fills the node's memory on purpose.
 
-    A prediction about evictions normally gets a warning that the lab caused them. A prediction that lists this many
-    pods gets none: it is about the order of the evictions, which the kubelet alone decides.
+    The prediction "web is evicted" gets a warning, because the lab causes the eviction. The prediction "the eviction
+    order is web, db" does not, because the kubelet decides the order. The lab tells the two apart by counting: a
+    prediction that names all evicted pods is about their order.
     """
 
 
@@ -64,7 +65,7 @@ class PodUse:
     settings: tuple[str, ...] = ()
     """The keys that the stage reads under ``[stages.NAME]`` in cases.toml, such as ``("pods", "objects")``.
 
-    The lab warns about any other key there, and checks the stage's pods. An empty tuple turns these checks off.
+    The lab warns about any other key there. A stage that validates its configuration itself leaves the tuple empty.
     """
     pod_list: str = "stages.{stage}.pods"
     """The key of cases.toml that lists the stage's pods, for messages. ``{stage}`` stands for the stage's name."""
@@ -78,21 +79,22 @@ class PodUse:
     If so, cases.toml may not leave a pod unscheduled, or put it in a namespace other than ``lab``.
     """
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
-    """Returns a warning for each setting of cases.toml that the stage may not honour, such as ``evictionSoft``."""
+    """Returns a warning for each setting of cases.toml that might not work in this stage, such as ``evictionSoft``."""
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the pods that run without being measured, such as the busy pod that competes for CPU in the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns the names by which CLAIM.md refers to the measured pods. If None, CLAIM.md uses the pods' own names."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns the name under which a pod appears in a measured list, such as ``kube-system/dns`` for the pod ``dns``.
+    """Returns the name that the stage's results use for a pod, if that differs from the pod's own name.
 
-    `lab plan` uses this to correct a pod name in CLAIM.md. The arguments are the experiment, the name as CLAIM.md has
-    it, and the name of the list. The function returns None if the list uses ordinary pod names.
+    For example, the list of evicted pods has ``kube-system/dns`` for the pod ``dns``. If CLAIM.md looks for ``dns`` in
+    that list, `lab plan` suggests the longer name. The arguments are the experiment, the name in CLAIM.md and the
+    list's name. None means that the list uses the pods' own names.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns the containers in a stored measurement, spelt as in the list ``killed_containers``: ``web/app``."""
+    """Returns the containers in a stored measurement, each as ``POD/CONTAINER``, such as ``web/app``."""
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     """Returns why pods were not running during a stored measurement, such as "it had been deleted".
 
@@ -104,7 +106,7 @@ class PodUse:
     `lab plan` warns about each prediction in CLAIM.md that would be affected.
     """
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
-    """Returns what the lab added to the user's experiment in a stored measurement, such as a default quota.
+    """Returns what the lab had added to the experiment, such as a default quota, when a stored result was measured.
 
     Reports put a warning on each verdict that such an addition affected.
     """

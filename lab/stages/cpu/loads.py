@@ -18,9 +18,9 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""A marker in a cpu result's stored inputs: the user chose how many busy processes the competing pod runs.
+"""A key that is stored with a cpu result if the user has set the number of busy processes in the competing pod.
 
-Without the marker, the lab could not tell a user's ``busy = 2`` in cases.toml from its own default of 2.
+The key distinguishes a fixed ``busy = 2`` in cases.toml from the default, which grows with the node's CPUs.
 """
 
 
@@ -45,7 +45,7 @@ class Demand:
 
 
 def select_neighbour(experiment: Experiment) -> str:
-    """Return the name of the pod that competes for CPU: ``stages.cpu.neighbour``, or the lab's own ``neighbour``."""
+    """Return the name of the pod that competes for CPU. Unless cases.toml names one, it is the lab's ``neighbour``."""
     return experiment.get_settings("cpu").neighbour or "neighbour"
 
 
@@ -85,7 +85,7 @@ def choose_load(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> di
 
 
 def is_default(experiment: Experiment, name: str, cpus: int) -> bool:
-    """Return whether a pod runs only the stage's default busy loops, and nothing else, like allocating memory."""
+    """Return whether a pod runs only the stage's default busy loops. A pod that also allocates memory does not."""
     default = choose_default(experiment, name, cpus)
     return choose_load(experiment, name, cpus) == {"busy": default} and count_written(experiment, name) <= default
 
@@ -98,10 +98,10 @@ def count_processes(experiment: Experiment, name: str, cpus: int) -> int:
 
 
 def describe_demand(experiment: Experiment, name: str, cpus: int, pods: Mapping[str, JSON]) -> Demand:
-    """Return what a valid measurement of pod ``name`` requires, such as the number of busy processes in each pod.
+    """Return the conditions for a valid measurement of pod ``name``, such as the number of busy processes in each pod.
 
-    Normally it also requires that no CPU is idle. That is waived if the competing pod has a CPU limit, for example. The
-    limit may come from a LimitRange, so ``pods`` has the specs that the API server stored, by pod name.
+    ``pods`` has the specs that the API server stored, by pod name. The specs show whether the competing pod has a CPU
+    limit. If it does, the measurement is valid even if some CPUs are idle.
     """
     neighbour = select_neighbour(experiment)
     processes = count_processes(experiment, neighbour, cpus)

@@ -45,7 +45,10 @@ class SpoilWatch:
                 self._stopper.start()
 
     def join(self) -> None:
-        """Wait until a call of ``stop`` has returned, so that it cannot interrupt the next measurement."""
+        """If this object has begun to abort a CPU measurement, wait until the abort is complete.
+
+        Otherwise the abort could hit the next measurement.
+        """
         if self.other_cores is not None:
             self._stopper.join()
 

@@ -57,11 +57,11 @@ from lab.stages.cpu.window import (
 )
 
 TRIES = 3
-"""The most tries at measuring a pod in one repetition. A try that fails because this machine is busy does not count."""
+"""The maximum number of tries at measuring a pod in one repetition, not counting tries on a busy machine."""
 LOWEST_STEAL_LIMIT = 0.2
-"""A CPU measurement with up to this fraction of steal time is acceptable on any node.
+"""The floor for the limit on CPU steal time in a valid measurement, as a fraction.
 
-Nodes with fewer than six CPUs have a higher limit.
+The limit depends on the node's size. It falls as the number of CPUs grows, and reaches this floor at six CPUs.
 """
 EVEN_STEAL = 0.05
 """A pod is measured again if its median fraction of CPU steal time exceeds another pod's by more than this."""
@@ -84,12 +84,12 @@ class Validity(enum.Enum):
     SPOILED = enum.auto()
     """The measurement is invalid because other programs on this machine used too much CPU.
 
-    It is repeated as often as necessary, until the run has lost ten minutes to such disturbances.
+    The stage repeats such measurements for up to ten minutes in total.
     """
     CROWDED = enum.auto()
-    """The measurement is invalid because a local node had too much CPU steal time, and no busy program explains it.
+    """The measurement is invalid because a local node had too much CPU steal time, without an identified cause.
 
-    It is repeated as often as necessary, until the run has lost ten minutes to such disturbances.
+    The stage repeats such measurements for up to ten minutes in total.
     """
     INVALID = enum.auto()
 
@@ -117,7 +117,7 @@ class Turn:
     windows: int = 0
     failures: int = 0
     steal: float = math.inf
-    """The lowest fraction of CPU steal time in the valid measurements so far, or infinity without any."""
+    """The lowest fraction of CPU steal time in the valid measurements so far; infinity before the first valid one."""
 
     @property
     def label(self) -> str:

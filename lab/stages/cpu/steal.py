@@ -51,10 +51,10 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 
 
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
-    """Return a copy of ``shares`` with each pod's stolen CPU time restored: 0.51 cores at 15 % steal become 0.60.
+    """Estimate each pod's CPU usage without steal time: 0.51 cores at 15 % steal time become about 0.60 cores.
 
-    The estimate is uncertain, so the caller tries its extremes. Pods in ``raised`` get the upper bound of the estimate,
-    and pods in ``lowered`` get the lower bound.
+    The estimate has a margin of error. The pods in ``raised`` get the estimate plus that margin, and the pods in
+    ``lowered`` get the estimate minus that margin.
     """
     directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
     windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]

@@ -25,7 +25,10 @@ MAX_OTHER_CORES = 0.6
 Each measurement stores this limit. The figure comes from benchmarks/cpu_threshold.py.
 """
 MIN_BUSY = 0.95
-"""The lowest CPU utilisation of the node in a valid measurement, if the neighbour pod can keep all CPUs busy."""
+"""A CPU measurement is invalid if the node's CPU utilisation is below this fraction.
+
+The limit applies only if the neighbour pod is able to keep all CPUs busy.
+"""
 MIN_RUNNING = 0.95
 """In a valid CPU measurement, at least this fraction of the samples show all of a pod's busy processes runnable."""
 MAX_STEAL = 0.1

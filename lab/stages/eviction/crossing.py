@@ -23,7 +23,10 @@ Below this level, the kernel reclaims the code pages of running programs, and th
 falls. At 60 MiB, the kubelet of an emulated node stopped answering.
 """
 ROOMY_MIB = 200
-"""If the user's eviction threshold is too low, the lab suggests one that it can reach with this much memory left."""
+"""The MemAvailable that a node should still have while the eviction stage keeps it under memory pressure.
+
+If the user's eviction threshold is dangerously low, the error message suggests a threshold that leaves this much.
+"""
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32

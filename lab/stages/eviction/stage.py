@@ -55,8 +55,8 @@ SYSTEM_USAGE_MIB = 300
 LARGEST_NODE_MIB = 1 << 20
 """The memory size (1 TiB) that the lab assumes when it checks an eviction threshold before a remote node exists.
 
-The lab refuses a threshold below 180 MiB. A threshold such as ``5%`` depends on the node's size, so assuming a huge
-node avoids refusing one that might be high enough.
+The lab refuses a threshold below 180 MiB. With such a huge size, a percentage like ``5%`` passes this early check. It
+is checked again once the node's real size is known.
 """
 HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
@@ -186,7 +186,10 @@ def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
 
 
 def collect(stage: str, ctx: StageContext) -> None:
-    """Evict all pods that are not critical, once per repetition."""
+    """Fill the node's memory until the kubelet has evicted all pods that are not critical, and save its logs.
+
+    This is done once per repetition.
+    """
     with shelter(ctx, stage) as sheltered:
         _run_repetitions(stage, sheltered)
 
@@ -258,7 +261,11 @@ def _reset_node(ctx: StageContext) -> None:
 
 @contextmanager
 def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) -> Iterator[None]:
-    """If the block raises NodeError and the kubelet has evicted a pod, raise an error about that eviction instead."""
+    """A context manager for the start of the pods, which reports a premature eviction as the cause of a failure.
+
+    If the ``with`` block raises NodeError and the kubelet has already evicted a pod, raise an error about that eviction
+    instead.
+    """
     try:
         yield
     except NodeFault:

@@ -19,9 +19,9 @@ SHORTAGE_MIB = 200
 LEAST_MIB = 180
 """The lowest eviction threshold that the stage supports. It is a little less than 5% of the default node's memory."""
 LONG_GRACE_S = 240
-"""A grace period of ``evictionSoft`` that is too long to wait for, in seconds.
+"""If the grace period of ``evictionSoft`` is at least this many seconds, it is too long to wait for.
 
-With such a grace period, the eviction stage triggers ``evictionHard`` instead, if it can do so safely.
+The eviction stage then triggers ``evictionHard`` instead, if it can do so safely.
 """
 UNITS_S = {"h": 3600, "m": 60, "s": 1}
 

@@ -27,7 +27,8 @@ Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
 """Maps a Kubernetes object, such as a LimitRange, to the namespaces in which a stage creates that object.
 
-An empty tuple means that the object is not created. An object that stays where it is has no entry.
+An empty tuple means that the object is not created. An object without an entry is created in the namespace that its
+manifest gives.
 """
 
 
@@ -82,7 +83,7 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Map each Kubernetes object whose namespace a stage must change to the namespaces in which to create it.
+    """Return the target namespaces of the Kubernetes objects that a stage cannot create where the user wrote them.
 
     The lab runs a stage's pods in one namespace, so the LimitRanges, quotas and ConfigMaps of those pods have to follow
     them. An object that must not be created at all maps to ``()``.
@@ -91,7 +92,7 @@ def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Map each LimitRange or quota that a stage cannot create as written to the namespaces in which to create it.
+    """Return the target namespace of each LimitRange or quota that a stage cannot create where the user wrote it.
 
     For example, the quota stage runs all pods in the namespace ``lab-quota``. A LimitRange for these pods has to follow
     them, so it maps to ``("lab-quota",)``. A LimitRange for other pods must not be created, so it maps to ``()``.

@@ -42,7 +42,7 @@ class Admission:
     owner_rejection: str = ""
     """The API server's error for the pod's owner, such as its Deployment, or an empty string if there was none.
 
-    The field is also set for a partial manifest of an owner, although the lab then still runs the pod.
+    The lab normally does not run the pod of a rejected owner. It does if the owner only lacks fields, as a patch does.
     """
 
     @property

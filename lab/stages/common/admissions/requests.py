@@ -1,4 +1,4 @@
-"""API requests that several stages need to find out whether pods are admitted, such as a Pod Security dry run."""
+"""API requests with which stages find out whether pods are admitted, such as a Pod Security dry run."""
 
 from __future__ import annotations
 

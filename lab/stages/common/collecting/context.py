@@ -103,9 +103,10 @@ class PodGate:
 
     @contextmanager
     def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
-        """Yield the names of the ``new`` pods in the order in which the ``with`` block is to create them.
+        """A context manager around the creation of a stage's pods. Its value lists the ``new`` pods in creation order.
 
-        ``kept`` names the stage's other pods, which already exist.
+        This base class keeps the given order. A subclass can change it, and can test the user's quotas once the pods
+        exist. ``kept`` names the pods that existed before.
         """
         yield new
 
@@ -145,10 +146,10 @@ class StageContext:
     unstartable: set[str] = field(default_factory=set)
     """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The manifests of the objects other than pods that exist on this node, so that a later stage can delete them.
+    """The YAML that stages have applied on this node, apart from pods, so that a later stage can delete the objects.
 
-    A key is a pair such as ``("limits", "# LimitRange: lab")``. It has the manifest's name, and a comment with the
-    namespace in which the object was created if that differs from the one in the manifest.
+    Stages can apply the same manifest in different namespaces. Each key is therefore a pair: the manifest's name, and a
+    text that identifies the namespaces.
     """
     gate: PodGate = field(default_factory=PodGate)
 
@@ -249,9 +250,9 @@ class StageContext:
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Submit the user's original pod in a dry run, and return the error if there is one, such as ``rejected: ...``.
+        """Ask the API server in a dry run whether it admits a pod. Return its error, such as ``rejected: ...``.
 
-        Return an empty string if the pod may be created. ``changes`` overrides settings of the pod.
+        Return an empty string if the pod may be created.
         """
         try:
             rejection = self.gate.admit(self, name, changes)

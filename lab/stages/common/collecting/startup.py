@@ -163,7 +163,7 @@ def _list_hooked(pod: JSON) -> list[str]:
 
 
 def describe_hook(container: str) -> str:
-    """Return the message that a container is still in its postStart hook."""
+    """Return a message saying that a container's postStart hook is still running."""
     return f"container {container} is still in its postStart hook"
 
 

@@ -1,4 +1,4 @@
-"""Tell whether other programs use too much CPU for a measurement, and limit a run's wait for a quiet machine."""
+"""Detect that other programs keep this machine too busy for a measurement, and limit the time spent waiting."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class WaitBudget:
 
     @property
     def remaining_s(self) -> float:
-        """The seconds that are left of the time that the run may wait for a quiet machine."""
+        """How many more seconds the run may wait for other programs to stop using the CPU."""
         return max(0.0, float(self._state[0]))
 
     def charge(self, since_s: float) -> None:

@@ -93,19 +93,19 @@ class PodNames:
 
     depth: int = 1
     has_containers: bool = False
-    """Whether the list names containers, as in ``web/proxy``, instead of pods. If so, `lab plan` skips its check."""
+    """Whether the measured list has containers, such as ``web/proxy``, instead of pods, such as ``web``."""
 
 
 class RecordShape(dict[str, "Shape"]):
     """A dictionary whose keys are the names of measured values, so that `lab plan` can find typos in CLAIM.md.
 
-    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``. ``extras`` has the keys that are ignored when two
-    whole objects are compared, as in ``pods['web'] == pods['db']``.
+    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.extras: set[str] = set()
+        """The keys whose values are ignored when CLAIM.md compares two pods, as in ``pods['web'] == pods['db']``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -182,13 +182,12 @@ class Value:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """Says which pod and repetition a group of measured values belongs to, for the rows of a report.
+    """The pod, repetition and container to which some measured values belong. Reports label the values with it.
 
-    * ``step``: the name of the experiment's step that measured the values, such as ``start``
-    * ``title``: the part of the pod that they describe, such as ``container app``
+    * ``pod`` and ``repetition``: for example, ``web`` and 2
+    * ``step``: the name of an entry of ``[[steps]]`` in cases.toml, such as ``start``
+    * ``title``: the part of the pod, such as ``container app``
     * ``kind``: the type of that part, such as ``container``
-
-    With these examples, a report calls the value ``cpu.weight`` "start: container app cpu.weight".
     """
 
     pod: str = ""
@@ -230,11 +229,11 @@ class Declaration(ABC, Generic[T]):
 class Record(Generic[T]):
     """Declares the values that a stage measures for each pod, each container or a similar item.
 
-    A claim in CLAIM.md can read the values in both ``listed`` and ``extras`` by name, as in ``pods['web'].peak_mib``.
-    A comparison such as ``pods['web'] == pods['db']`` uses only ``listed``. Add new values to ``extras``, so that
-    existing claims keep their results.
+    * ``listed``: the main values. CLAIM.md reads them by name, as in ``pods['web'].peak_mib``.
+    * ``extras``: further values. CLAIM.md reads them in the same way, but ``pods['web'] == pods['db']`` ignores them.
+    * ``locate``: a function that labels the item's rows in reports, for example with the pod's name.
 
-    ``locate`` labels the item's rows in reports, for example with the pod's name; see :func:`locate_pod`.
+    Put a new value in ``extras``. In ``listed``, it could make two pods unequal, and so change an existing verdict.
     """
 
     listed: Sequence[Declaration[T]]
@@ -249,10 +248,9 @@ class Record(Generic[T]):
         return Extended(listed, extras) if extras else listed
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, such as a pod, to the dictionaries that expressions in CLAIM.md read.
+        """Add the measured values of ``item``, such as a pod, to the data against which CLAIM.md is checked.
 
-        The values declared in ``self.listed`` go into ``listed``, and those declared in ``self.extras`` go into
-        ``extras``. Entries that are already there are kept.
+        The main values go into ``listed``. Values that are to be ignored when two pods are compared go into ``extras``.
         """
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
@@ -418,10 +416,13 @@ class Field(Declaration[T]):
 
 @dataclass(frozen=True)
 class FieldPerKey(Declaration[T]):
-    """Declares a set of measured values whose names are not known in advance, such as cgroup files that a user lists.
+    """Declares measured values whose names are not known in advance, such as the cgroup files that a user asks for.
 
-    ``list_names`` returns the names for one measured object, and ``declare`` returns the :class:`Field` for one name.
-    ``kind`` says what the names stand for, such as ``file``.
+    In that example, the fields are:
+
+    * ``kind``: "file"
+    * ``list_names``: takes a cgroup, and returns the names of the files that were read, such as ``pids_max``
+    * ``declare``: takes one such name, and returns the :class:`Field` that reads its value
     """
 
     kind: str
@@ -445,7 +446,7 @@ class FieldPerKey(Declaration[T]):
 
 @dataclass(frozen=True)
 class Include(Declaration[T]):
-    """Declares that the values of one record also belong to another, as a container has the values of its cgroup.
+    """Merges the measured values of a component into those of its owner, such as a cgroup's into its container's.
 
     CLAIM.md then reads ``containers['app'].cpu_weight``, not ``containers['app'].cgroup.cpu_weight``.
 
@@ -457,9 +458,9 @@ class Include(Declaration[T]):
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the included values, such as a container's cgroup files, to the dictionaries that CLAIM.md reads.
+        """Add the values of a component, such as a container's cgroup, to the data against which CLAIM.md is checked.
 
-        If the container has no cgroup, for example, each value is added as None.
+        If the component is missing, each of its values is added as None.
         """
         part = self.select(item)
         if part is not None:
@@ -475,7 +476,10 @@ class Include(Declaration[T]):
             yield from self.record.list_values(part, place)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return a dictionary whose keys are the names that CLAIM.md may use for these values, like ``cpu_weight``."""
+        """Return a dictionary keyed by the names of a component's values, such as ``cpu_weight`` for a cgroup.
+
+        `lab plan` uses it to find typos in CLAIM.md.
+        """
         return self.record.describe(keys)
 
 
@@ -492,7 +496,7 @@ class Nested(Declaration[T]):
     select: Callable[[T], Any]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the group of values, such as a cgroup's files, to ``listed`` as one nested dictionary for CLAIM.md."""
+        """Add a nested entry, such as ``"pod": {"cpu_weight": 20}``, to the data against which CLAIM.md is checked."""
         listed[self.name] = self.record.build_view(self.select(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
@@ -500,7 +504,10 @@ class Nested(Declaration[T]):
         yield from self.record.list_values(self.select(item), place, self.name)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the group's name, mapped to the names of its values, so that `lab plan` can find typos in CLAIM.md."""
+        """Return the names that CLAIM.md may use for these nested values, so that `lab plan` can find typos.
+
+        For ``pods['web'].pod.cpu_weight``, the result is a tree such as ``{"pod": {"cpu_weight": None}}``.
+        """
         return {self.name: self.record.describe(keys)}
 
 
@@ -526,9 +533,9 @@ class Collection(Declaration[T]):
     unlisted: Collection[T] | None = None
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add one entry, such as ``pods``, to ``listed``. Through it, CLAIM.md reads the values of every member.
+        """Add the values of all members, such as all pods, to the data against which CLAIM.md is checked.
 
-        An example is ``"pods": {"web": {"peak_mib": 180}, "db": {"peak_mib": 95}}``.
+        An example of the added entry is ``"pods": {"web": {"peak_mib": 180}, "db": {"peak_mib": 95}}``.
         """
         if not self.name:
             return
@@ -579,22 +586,22 @@ class Alias(Declaration[T]):
         yield from ()
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return a dictionary whose only key is the value's second name, so that `lab plan` accepts it in CLAIM.md."""
+        """Return a dictionary with one key, the alias (like ``class``), so that `lab plan` accepts it in CLAIM.md."""
         return self.declaration.describe(keys)
 
 
 def locate_pod(place: Place, name: str, item: object) -> Place:
-    """Label a group of report rows with the pod's name, and return the new label. Pass this as ``Record.locate``."""
+    """Return a copy of ``place`` whose ``pod`` field is ``name``, so that reports attribute the values to that pod."""
     return replace(place, pod=name)
 
 
 def locate_repetition(place: Place, number: int, item: object) -> Place:
-    """Label a group of report rows with the repetition's number, and return the new label. For ``Record.locate``."""
+    """Return a copy of ``place`` whose ``repetition`` field is ``number``, so that reports show that number."""
     return replace(place, repetition=number)
 
 
 def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Place:
-    """Label a group of report rows with a repetition and a pod, such as ``(1, "web")``. For ``Record.locate``."""
+    """Return a copy of ``place`` with the fields ``repetition`` and ``pod`` from a ``key`` such as ``(1, "web")``."""
     repetition, pod = key
     return replace(place, repetition=repetition, pod=pod)
 

@@ -14,8 +14,8 @@ Columns = Sequence[tuple[str, Any]]
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
-``bad-if-changed`` marks a value as bad only if another Kubernetes version has a different, unhighlighted value. For
-example, "refused" is bad next to "accepted", but not if every version has "refused".
+``bad-if-changed`` is for a value that is bad only by comparison. For example, "refused" is highlighted if another
+Kubernetes version has "accepted", but not if every version has "refused".
 """
 Section = Literal["main", "explanation", "details", "diagnostics"]
 """The part of a report in which a table appears.
@@ -51,7 +51,7 @@ class Measurement:
 
 @dataclass(frozen=True, slots=True)
 class TableSubject:
-    """The key with which a report looks up the number that the article about the bug published for a table entry.
+    """Names a measured value, so that a report can print the article's published number beside it.
 
     ``quantity`` is the name of what was measured, such as ``CPU received``. ``pod`` is empty for a value of the node.
     ``template`` is the format string for the article's number.
@@ -116,7 +116,7 @@ class Entry:
         return " or ".join(dict.fromkeys(texts))
 
     def format_difference(self) -> str:
-        """Return the number that the article about the bug published, but only if the lab measured something else.
+        """Return the article's published number for this entry if the measured value differs from it.
 
         Otherwise return an empty string.
         """
@@ -135,11 +135,13 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """The entries that one Kubernetes version contributes to a table. Reports merge the entries of all versions.
+    """The part of a report's table that one Kubernetes version contributes. Reports merge the parts of all versions.
 
-    ``index`` has the headers of the leading columns, such as ``("Pod",)``. Each entry's ``row`` has the texts for these
-    columns, such as ``("web",)``. Versions with different values get a column each, or a row each if
-    ``has_versions_in_rows`` is set.
+    ``entries`` are the formatted values. ``index`` has the headings of the columns that name the rows, such as
+    ``("Pod",)``.
+
+    Versions with different values are normally shown side by side. With ``has_versions_in_rows``, they are shown one
+    below the other.
     """
 
     index: tuple[str, ...]
