@@ -56,7 +56,7 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """The inputs of the measurement, such as manifests, that would be different if it were repeated now."""
+        """What would be different if the measurement were repeated now: the user's files, or how the lab measures."""
         return compare_with_today(self.attempt, self.identity, self.experiment)
 
     @property

@@ -95,9 +95,9 @@ def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
-    """Merge several lists of caveats for a report into one, without duplicates.
+    """Merge several sets of caveats for a report into one, without duplicates.
 
-    Each of ``contrasts`` says why a pair of measurements may not be comparable, in texts such as
+    A caveat is a text about a disturbance or about a difference between two nodes, such as
     ``containerd (2.1.9 / 2.2.0)``.
     """
     texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}

@@ -51,7 +51,7 @@ class ResultGrid(Generic[Stored]):
 
     * ``chosen``: reports show it
     * ``replaced``: reports show another measurement instead, usually a newer one
-    * ``set_aside``: it ships with the lab, and the user has measured with other files
+    * ``set_aside``: it ships with the lab, and the user has measured with other manifests or flags
     * ``invalid``: it does not count, for example because the run used ``--quick``
     * ``unknown``: this release of the lab does not have its stage
 
@@ -86,7 +86,7 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def chosen(self) -> tuple[Stored, ...]:
-        """The stored measurements that reports show: one per node type, stage and Kubernetes version.
+        """The stored measurements that reports show: one per node type, stage, Kubernetes version and set of gates.
 
         The user's own measurements are listed first, from newest to oldest.
         """
@@ -94,7 +94,7 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def trials(self) -> list[Stored]:
-        """The measurements that reports omit because the user made them with an unusual ``--reps`` or ``--order``.
+        """The up-to-date measurements that reports omit because ``--reps`` or ``--order`` differs from the table's.
 
         For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``. The
         table keeps the results of ``--reps 3``, and the new measurement is a trial.
@@ -192,8 +192,9 @@ class ResultGrid(Generic[Stored]):
     ) -> Standing:
         """Look up the stored result of a stage on one Kubernetes version, and compare it with a planned run.
 
-        The returned object has the state, such as CURRENT or MISSING, and the result if there is one. With
-        ``with_reference``, the results that ship with the lab count too.
+        The returned object has the state, such as CURRENT or MISSING, and the result if there is one. Among several
+        results, one with the planned run's ``--reps`` and ``--order`` is preferred. With ``with_reference``, the
+        results that ship with the lab count too.
 
         ``plan`` is a function that returns the planned run's input hashes and node type. It may query the cloud
         provider, so it is called only if there are results to compare.

@@ -2,7 +2,7 @@
 
 A claim counts only if it was written before the measurement, but storage formats 1 and 2 did not record the claims. The
 lab therefore looks them up, for example in the Git history of CLAIM.md. If that fails, the lab assumes that the oldest
-known version of CLAIM.md was in force.
+known version of CLAIM.md was in force. If even that version appears newer than the measurement, no claim counts.
 
 A stored measurement is never changed, so the answer goes into a ``claims.json`` next to the measurement's folder. If
 you delete that file, the lab works out the answer again.
@@ -35,7 +35,7 @@ class PriorClaims:
     """The hashes of the claims (predictions) that CLAIM.md had when a measurement started.
 
     ``assumed`` is True if neither the measurement nor the Git history shows what CLAIM.md had at that time. The hashes
-    then come from the oldest known version of the file.
+    are then only a guess.
     """
 
     digests: frozenset[str]
@@ -45,7 +45,8 @@ class PriorClaims:
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
 """A sentinel that means: nothing is known about which predictions CLAIM.md had when a measurement was made.
 
-It is used if the Git history of CLAIM.md begins only after the measurement. It is never written to ``claims.json``.
+It is used if the Git history of CLAIM.md begins after the measurement and there is no other evidence. Every prediction
+then counts as written too late. The sentinel is never written to ``claims.json``.
 """
 
 

@@ -27,9 +27,9 @@ from lab.stages.common.admissions.records import read_admissions
 _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """The releases of the lab that did not record gaps in stored logs, such as dropped lines or masked Secrets."""
 _LOG_SCRIPT = "script/pod_watch.py"
-"""The name of the node script that collected container logs up to lab 0.4.0.
+"""The node script that collects container logs.
 
-If a measurement of that time lists this script among its inputs, the measurement includes such logs.
+A measurement from lab 0.4.0 or earlier includes such logs if it lists this script among its inputs.
 """
 _LAST_WITH_WRITTEN_RESTARTS = 5
 """The last revision of the lab's measuring method that reported a container's ``restartCount`` as it was.
@@ -37,7 +37,7 @@ _LAST_WITH_WRITTEN_RESTARTS = 5
 An eviction can raise that count without any restart, so later revisions correct it.
 """
 _LAST_WITH_ONLY_SNAPSHOTS = 7
-"""The last revision of the lab's measuring method that did not watch pods between the steps of an experiment.
+"""The last revision of the lab's measuring method that did not watch pods while a step of an experiment ran.
 
 The lab then read their status once after each step, and so could miss a brief change.
 """

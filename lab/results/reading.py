@@ -21,7 +21,10 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 
 SUBSTITUTED_KEYS = "substituted_keys"
-"""The key in ``Attempt.extra`` for a list of warnings, one for each setting that the stage did not apply as written."""
+"""The key in ``Attempt.extra`` for a list of warnings about what the stage did not apply as the user wrote it.
+
+Examples are a setting in cases.toml that the stage overrode, and a LimitRange that applied to no pod.
+"""
 UNSTARTABLE = "unstartable.txt"
 """The name of the raw file in which a failed stage lists the pods that Kubernetes cannot run as they are written."""
 

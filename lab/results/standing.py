@@ -46,7 +46,7 @@ class Standing:
     kind: Facts = ()
     """The type of node to which this state applies, such as ``(("provider", "local"), ("vcpus", "2"))``.
 
-    It is empty if the stage is only planned and has never been measured.
+    It is empty if the state describes a planned run for which no stored result was found.
     """
     cell: Cell
     stage: str

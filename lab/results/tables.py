@@ -102,7 +102,7 @@ class StageTable:
 
     @property
     def inputs(self) -> str:
-        """A 12-character hash of the manifests, node scripts and other inputs that all the table's results share."""
+        """A 12-character hash of the manifests, node scripts and other inputs of the table's first measurement."""
         return self.format_inputs(self.attempts[0])
 
     def format_inputs(self, attempt: Attempt) -> str:
@@ -120,9 +120,9 @@ class Group:
 
     ``facts`` describes that type, as in ``{"provider": "local", "vcpus": "2"}``.
 
-    Sometimes a stage has two tables, for example because an old and a new release of the lab measured it differently.
-    The older table then goes into a second group. The second group refers to the first group's tables through
-    ``main_tables``, so that a report can say how the two differ.
+    Sometimes a stage has two tables, for example because two releases of the lab measured it differently. The table
+    that matches this release less well then goes into a second group. The second group refers to the first group's
+    tables through ``main_tables``, so that a report can say how the two differ.
     """
 
     facts: Mapping[str, str]

@@ -282,10 +282,10 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise an ``error`` that occurred after the stages, while the lab handed the node over to the user (``--keep``).
+    """Raise an ``error`` that occurred at the end of a run, while the lab handed the node to the user (``--keep``).
 
-    If a stage has already failed with an error of its own, only print ``error``, so that it does not hide the first
-    one.
+    If an earlier error, such as a failed installation, has already ended the work on this node, only print ``error``.
+    That way it does not hide the earlier error.
     """
     if not run.has_aborted:
         raise error

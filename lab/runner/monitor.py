@@ -76,8 +76,8 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
     """Call the checks periodically in a background thread during the ``with`` block.
 
-    An exception in a check does not stop the thread: the lab would mistake a stopped thread for a suspended machine.
-    The first such exception is added to ``context.problems`` after the block.
+    An exception in a check does not stop the thread, because missing checks would look as if the lab's process had been
+    frozen. The first such exception is added to ``context.problems`` after the block.
     """
     ticks = itertools.count(1)
     errors: list[Exception] = []

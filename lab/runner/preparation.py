@@ -63,7 +63,11 @@ class Preparation(Protocol):
         """
 
     def isolate(self, kubectl: Kubectl) -> None:
-        """Configure a cluster to reject pods with access to the node, such as privileged pods, for ``--keep``."""
+        """Configure a cluster that stays running (``--keep``) to reject objects that give access to the node.
+
+        Examples are privileged pods and hostPath PersistentVolumes. Objects that would make the API server or the node
+        connect elsewhere are rejected too.
+        """
 
     def mask(self, experiment: Experiment, text: str) -> str:
         """Mask the experiment's Secrets in a message."""

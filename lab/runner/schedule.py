@@ -71,9 +71,9 @@ def _drop_idle(plan: Plan) -> Plan:
 def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
     """Return the plan with ``parallel`` set to the number of nodes that run at a time.
 
-    The number is ``requested`` (``--parallel``) if given. Otherwise it is as many as this machine, or the cloud
-    account's limit, allows. ``used_mib`` is the expected memory usage of one local node; the default is the node's full
-    size.
+    The number is ``requested`` (``--parallel``) if given, or else as many as there is room for. In both cases, a cloud
+    account's limit can reduce it. ``used_mib`` is the expected memory usage of one local node; the default is the
+    node's full size.
     """
     if not lab.provider.several:
         return plan

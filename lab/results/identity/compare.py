@@ -75,12 +75,15 @@ LAB_INPUTS = ("collect_version", "param/", node_scripts.PREFIX, "stage")
 class Identity:
     """Everything that decides whether two measurements of a stage are comparable: inputs, settings and node.
 
-    * ``stamp``: the hashes of all inputs, such as manifests and node scripts
-    * ``inputs``: the hashes of only those inputs that the user controls, such as manifests
+    * ``stamp``: the recorded hashes of all inputs, plus a marker for each of ``missed_changes``
+    * ``inputs``: the hashes of the inputs that the user controls, such as manifests
     * ``settings``: values from cases.toml, such as a stage's list of pods; early measurements did not record them
     * ``missed_changes``: what the lab has since changed in how it makes such a measurement
     * ``is_legacy``: the measurement has storage format 1 or 2, from releases that rendered pods differently
     * ``is_edited``: the manifests have changed since the measurement
+
+    A new release of the lab may render an unedited manifest differently. ``inputs`` then has the new hash and ``stamp``
+    the old one, which shows that the lab has changed and the user has not edited the file.
     """
 
     inputs: Stamp

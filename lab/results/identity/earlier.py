@@ -28,9 +28,9 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision of the lab's measuring method that ran a workload's pod template exactly as it is written.
+"""The last revision of the lab's measuring method that did not imitate a workload's controller.
 
-Later revisions add the fields that the workload's controller would add.
+It built a pod from the workload's template, without most of the fields that the controller would add.
 """
 LAST_RETIRED_REVISION = 9
 """The last revision of the lab's measuring method that may have edited pods in ways that the lab no longer does.
@@ -130,8 +130,8 @@ def _update_replaced_loads(
     """Return new manifest hashes for an old cpu measurement, so that its unedited pods do not look edited.
 
     The cpu stage used to write its own busy loop into the command of every pod. It now keeps the user's load, so the
-    same source file can give another manifest and hash. The result has the current hash of each pod whose source is
-    unchanged.
+    same source file can give another manifest and hash. The result has the current hash of each pod that got the busy
+    loop. It is empty if any file in ``manifests/`` is known to have changed.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}

@@ -35,7 +35,10 @@ The revision is a counter that increases when the lab changes how it measures.
 FIRST_WITH_WRITTEN_LOADS = 10
 """The first revision of the lab's measuring method in which the cpu stage runs the CPU load that the user set."""
 FIRST_WITH_STEADY_FILES = 10
-"""The first revision of the lab's measuring method that waits for a pod to finish writing files before an eviction."""
+"""The first revision of the lab's measuring method that waits for a steady working set before it causes evictions.
+
+The wait applies to pods that write files, whose working set keeps growing for a while.
+"""
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 """Parts of a container's command which show that the container wrote files. They are looked for in old results."""
@@ -179,10 +182,10 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old measurement is known to have applied a LimitRange or quota to the wrong pods.
+    """Return whether an old measurement may have applied a LimitRange or quota to the wrong pods.
 
-    That could happen because the lab runs the pods of several namespaces in one. Only the manifests name the pods' own
-    namespaces, so the answer is False if the manifests have changed since the measurement.
+    That could happen because the lab runs the pods of several namespaces in one. The only evidence is in the current
+    manifests. If those are known to differ from the measured ones, there is no evidence, and the answer is False.
     """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
@@ -509,10 +512,10 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Revis
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
-    """Mark an old measurement as outdated, by adding entries to its stamp (the hashes of its inputs).
+    """Return a copy of a measurement's stamp (the hashes of its inputs) that shows whether the measurement is outdated.
 
     ``missed_changes`` lists what the lab now does differently for such a measurement. Each change adds one entry, such
-    as ``behaviour/tolerations``. The returned stamp therefore differs from that of any new measurement.
+    as ``behaviour/tolerations``. With any such entry, the stamp differs from that of a new measurement.
     """
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

@@ -32,7 +32,7 @@ def identify(attempt: Attempt, experiment: Experiment) -> Identity:
     """Describe a stored measurement for comparison with others: return its input hashes, settings and node.
 
     A new release of the lab can render an unedited manifest differently, which must not look like an edit. For such a
-    manifest, the result has the current hash instead of the stored one.
+    manifest, ``Identity.inputs`` has the current hash instead of the stored one.
     """
     if experiment.load_error:
         return _identify_alone(attempt, experiment.folder, experiment.load_error)
@@ -110,7 +110,10 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
 
 
 def compare_with_today(attempt: Attempt, identity: Identity, experiment: Experiment) -> IdentityDifference:
-    """Return which inputs of a stored measurement, such as manifests, would be different if it were repeated now."""
+    """Return what would be different if a stored measurement were repeated now with the same flags.
+
+    A difference can be in the user's files, such as an edited manifest, or in how the lab measures.
+    """
     if identity.experiment_error:
         return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs

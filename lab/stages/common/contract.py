@@ -131,10 +131,10 @@ class Stage(StagePods, Generic[ObservationT]):
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
     """Returns further notes, such as the formula used. They appear in the summary, but not at the end of a run."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
-    """An alternative to ``tables`` for a stage with too many values to show: returns only those that CLAIM.md uses.
+    """An alternative to ``tables`` for a stage that measures too many values to show them all.
 
     If a stage sets this function, reports call it instead of ``tables``. Its third argument has the identifiers that
-    occur in the stage's claims, such as ``oom_score_adj``.
+    CLAIM.md uses, such as ``oom_score_adj``, so that the function can add those values to its usual tables.
     """
     chart: Callable[[Axes, Columns, Labels], None] | None = None
     """Draws the stage's chart. Without it, the chart shows the first table."""

@@ -39,7 +39,7 @@ class Addition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Absence:
-    """Why a pod was not running at some point of an experiment, such as "it had been deleted"."""
+    """Why a pod did not run at any time during a step of an experiment, such as "it had been deleted"."""
 
     reason: str
     is_unstarted: bool = False
@@ -47,7 +47,7 @@ class Absence:
 
 
 Absences = Mapping[str, Mapping[str, Absence]]
-"""Why pods were not running at each step of an experiment, by step name and then pod name.
+"""The reasons why pods did not run at all during a step of an experiment, by step name and then pod name.
 
 A step is an entry of ``[[steps]]`` in cases.toml, such as resizing a pod. An example of a reason is "it had been
 deleted". A step that stored no output has no entry.
@@ -85,20 +85,23 @@ class PodUse:
     name_pods: Callable[[Experiment], Collection[str]] | None = None
     """Returns the names by which CLAIM.md refers to the measured pods. If None, CLAIM.md uses the pods' own names."""
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
-    """Returns the name that the stage's results use for a pod, if that differs from the pod's own name.
+    """Returns the name that CLAIM.md must use for a pod in one of the stage's result lists.
 
-    For example, the list of evicted pods has ``kube-system/dns`` for the pod ``dns``. If CLAIM.md looks for ``dns`` in
-    that list, `lab plan` suggests the longer name. The arguments are the experiment, the name in CLAIM.md and the
-    list's name. None means that the list uses the pods' own names.
+    For example, the kubelet's eviction ranking has ``kube-system/dns`` for the pod ``dns``. If CLAIM.md looks for
+    ``dns`` in that list, `lab plan` suggests the longer name. The arguments are the experiment, the name in CLAIM.md
+    and the list's name. None means that the list has no special names.
     """
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns the containers in a stored measurement, each as ``POD/CONTAINER``, such as ``web/app``."""
-    read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
-    """Returns why pods were not running during a stored measurement, such as "it had been deleted".
+    """Returns the containers in a stored measurement, named as CLAIM.md must name them in ``killed_containers``.
 
-    The result has an entry for each of the experiment's ``[[steps]]``, and within it for each such pod.
+    Examples are ``web/app``, and ``kube-system/dns/app`` for a pod outside the lab's namespace.
+    """
+    read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
+    """Returns the pods that did not run during each step of a stored measurement, with the reasons.
+
+    A step is an entry of ``[[steps]]`` in cases.toml. An example of a reason is "it had been deleted".
     """
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
     """Returns what the lab will add to the user's experiment, such as a default quota, if that affects the results.

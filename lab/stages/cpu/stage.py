@@ -84,12 +84,12 @@ class Validity(enum.Enum):
     SPOILED = enum.auto()
     """The measurement is invalid because other programs on this machine used too much CPU.
 
-    The stage repeats such measurements for up to ten minutes in total.
+    Repeating it does not use up one of the pod's tries. Instead, a whole run may lose ten minutes to a busy machine.
     """
     CROWDED = enum.auto()
     """The measurement is invalid because a local node had too much CPU steal time, without an identified cause.
 
-    The stage repeats such measurements for up to ten minutes in total.
+    Repeating it does not use up one of the pod's tries. Instead, a whole run may lose ten minutes to a busy machine.
     """
     INVALID = enum.auto()
 
@@ -398,8 +398,8 @@ def _run_window(
 def _compute_max_steal(cpus: int) -> float:
     """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus`` CPUs.
 
-    Other programs on the host may use up to 0.6 cores. The node sees their load as steal time, so the limit allows for
-    it.
+    Other programs may use 0.6 cores even on a host without spare cores. The node sees that load as steal time, so the
+    returned fraction includes it.
     """
     return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)
 

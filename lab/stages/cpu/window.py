@@ -20,7 +20,7 @@ from lab.stages.common.other_work.contention import MAX_OTHER_WORK, MachineLoad,
 from lab.stages.cpu.loads import Demand
 
 MAX_OTHER_CORES = 0.6
-"""The most cores that other programs on this machine may use during a CPU measurement.
+"""The most cores that other programs may use during a CPU measurement, on a host without spare cores.
 
 Each measurement stores this limit. The figure comes from benchmarks/cpu_threshold.py.
 """
@@ -75,7 +75,7 @@ class WindowUsage:
     * ``cores``: the usage of each cgroup, such as ``target-pod``; None if a counter is missing
     * ``line``: the line number of the last sample in ``window-*.jsonl``
     * ``busy``: the node's CPU utilisation, from 0 to 1
-    * ``steal``: the fraction of the node's CPU time that was steal time
+    * ``steal``: the fraction of CPU time that was steal time; idle time is left out if the pods cannot fill the node
     * ``running``: for each pod, the fraction of samples in which all its load processes were runnable
     * ``outside_pods``: the cores that the node used for anything but pods
     """

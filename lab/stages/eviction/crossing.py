@@ -23,7 +23,7 @@ Below this level, the kernel reclaims the code pages of running programs, and th
 falls. At 60 MiB, the kubelet of an emulated node stopped answering.
 """
 ROOMY_MIB = 200
-"""The MemAvailable that a node should still have while the eviction stage keeps it under memory pressure.
+"""A comfortable level of MemAvailable under memory pressure, which is used only for advice.
 
 If the user's eviction threshold is dangerously low, the error message suggests a threshold that leaves this much.
 """

@@ -481,7 +481,7 @@ def _measure_available(hog: Sequence[Record], after_s: float | None, problems: l
 
 
 def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str]) -> bool | None:
-    """Return whether the process that fills the node's memory kept MemAvailable as low as planned; None if unknown."""
+    """Return whether MemAvailable was within 100 MiB of the level that the lab aimed at, or None if that is unknown."""
     target_mib = int(hog[0]["options"]["target_mib"])
     end = hog[-1]
     if not end["ok"]:

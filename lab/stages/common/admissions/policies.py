@@ -27,8 +27,8 @@ Substitutions = dict[str, dict[Substitution, list[str]]]
 Moves = Mapping[ResidentObject, tuple[str, ...]]
 """Maps a Kubernetes object, such as a LimitRange, to the namespaces in which a stage creates that object.
 
-An empty tuple means that the object is not created. An object without an entry is created in the namespace that its
-manifest gives.
+An empty tuple means that the object is not created. Most objects need no entry: they go into the stage's namespace, or
+stay in the ``kube-*`` namespace for which the user wrote them.
 """
 
 
@@ -83,19 +83,19 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the target namespaces of the Kubernetes objects that a stage cannot create where the user wrote them.
+    """Return the target namespaces of the objects that a stage must move or copy out of a ``kube-*`` namespace.
 
-    The lab runs a stage's pods in one namespace, so the LimitRanges, quotas and ConfigMaps of those pods have to follow
-    them. An object that must not be created at all maps to ``()``.
+    For example, the lab runs a pod of ``kube-system`` in ``lab``, so the pod's LimitRange and ConfigMap have to follow
+    it. The result also has the objects that must not be created at all, which map to ``()``.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the target namespace of each LimitRange or quota that a stage cannot create where the user wrote it.
+    """Return the LimitRanges and quotas that a stage must move to another namespace, or must leave out.
 
-    For example, the quota stage runs all pods in the namespace ``lab-quota``. A LimitRange for these pods has to follow
-    them, so it maps to ``("lab-quota",)``. A LimitRange for other pods must not be created, so it maps to ``()``.
+    For example, a LimitRange and its pods are written for ``kube-system``, but the lab runs the pods in ``lab``. That
+    LimitRange maps to ``("lab",)``. A LimitRange for none of the stage's pods is left out, and maps to ``()``.
 
     Policies that the experiment applies later, in its ``[[steps]]``, are not included.
     """

@@ -250,9 +250,10 @@ class StageContext:
         return failures
 
     def explain_refusal(self, name: str, changes: Mapping[str, Any]) -> str:
-        """Ask the API server in a dry run whether it admits a pod. Return its error, such as ``rejected: ...``.
+        """Check a pod with a server-side dry run. Return the reason not to create the pod, or else an empty string.
 
-        Return an empty string if the pod may be created.
+        The reason can be a rejection by the API server, or a failure of kubectl. It can also be that the lab's changes,
+        such as its busybox image, would make the pod differ too much from the user's.
         """
         try:
             rejection = self.gate.admit(self, name, changes)

@@ -46,7 +46,7 @@ class LoadLog:
         self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
         self._silent_s = 0.0
-        """For how many seconds no new sample of the node's CPU load has arrived."""
+        """The seconds since the last sample of the node's load, whether the node sent it or this machine took it."""
         self._listener: Callable[[], None] = lambda: None
         self._lock = threading.RLock()
 

@@ -570,15 +570,15 @@ class Collection(Declaration[T]):
 
 @dataclass(frozen=True)
 class Alias(Declaration[T]):
-    """Lets CLAIM.md read a measured value under a second name, such as ``class`` for ``status_class``.
+    """Declares a value that CLAIM.md can read, but that reports and exports omit because they have it in another form.
 
-    Reports and exports omit the alias, because they already have the value in another form.
+    It can be a second name, such as ``class`` for ``status_class``, or a derived value, such as ``ratio``.
     """
 
     declaration: Field[T] | Nested[T]
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value to ``listed`` under its second name, so that expressions in CLAIM.md can use that name."""
+        """Add the value to the data against which CLAIM.md is checked, under the alias's name, such as ``class``."""
         self.declaration.add_to_view(item, listed, extras)
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
