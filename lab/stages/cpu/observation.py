@@ -22,11 +22,11 @@ from lab.stages.cpu.window import WindowUsage, parse_window
 class Window:
     """One try at measuring a pod's CPU usage. The measurement is valid if ``problems`` is empty.
 
-    ``pair`` is the number of the repetition. ``number`` is the number of the try, or None if the pod was not measured
-    in that repetition. ``usage`` is None if there is no readable output.
+    ``number`` is 1 for the first try. It is None in a placeholder for a pod that was never measured in this repetition.
+    ``usage`` is None if there is no readable output.
     """
 
-    pair: int
+    repetition: int
     pod: str
     number: int | None
     usage: WindowUsage | None
@@ -66,20 +66,20 @@ def parse(raw: Raw) -> Shares:
     turns = list_turns(plan["orders"])
     windows: list[Window] = []
     specs = {}
-    for pair, name in turns:
-        tries = _find_tries(raw, pair, name)
+    for repetition, name in turns:
+        tries = _find_tries(raw, repetition, name)
         if not tries:
             never = ("the window was not run",)
-            windows.append(Window(pair=pair, pod=name, number=None, usage=None, problems=never))
+            windows.append(Window(repetition=repetition, pod=name, number=None, usage=None, problems=never))
             continue
         for number, label in tries.items():
             # Earlier revisions made all tries with one pod.
-            listing = raw.get(f"retry-pods-{label}.json") or raw[f"pods-{pair}-{name}.json"]
+            listing = raw.get(f"retry-pods-{label}.json") or raw[f"pods-{repetition}-{name}.json"]
             pod = parse_lab_pods(listing)[name]
             specs[name] = pod.spec
             load = raw.get(f"controller-{label}.json")
             usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
-            windows.append(Window(pair=pair, pod=name, number=number, usage=usage, problems=reasons))
+            windows.append(Window(repetition=repetition, pod=name, number=number, usage=usage, problems=reasons))
     # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
     compare = plan.get("compare") or sorted({name for _, name in turns})
     return Shares(
@@ -100,18 +100,17 @@ def list_turns(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
     For example, ``[["a", "b"], ["b", "a"]]`` gives ``[(1, "a"), (1, "b"), (2, "b"), (2, "a")]``.
     """
     turns = []
-    for pair, names in enumerate(orders, start=1):
-        turns += [(pair, str(name)) for name in names]
+    for repetition, names in enumerate(orders, start=1):
+        turns += [(repetition, str(name)) for name in names]
     return turns
 
 
-def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
-    """Return the file name labels of a pod's CPU measurements in one repetition, by the number of the try.
+def _find_tries(raw: Raw, repetition: int, pod: str) -> dict[int, str]:
+    """Find the stored tries at measuring a pod in one repetition. Return a part of each file name, by try number.
 
-    A measurement is tried again if it was invalid. ``pair`` is the repetition's number. For example, the file
-    ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
+    For example, the file ``window-1-web-2.jsonl`` (repetition 1, pod ``web``, try 2) gives ``{2: "1-web-2"}``.
     """
-    pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
+    pattern = re.compile(rf"window-({repetition}-{re.escape(pod)}-(\d+))\.jsonl")
     matches = filter(None, map(pattern.fullmatch, raw))
     return dict(sorted((int(match[2]), match[1]) for match in matches))
 
@@ -135,7 +134,7 @@ def select_valid(shares: Shares) -> list[ValidWindow | None]:
     If there are several, the one with the least CPU steal time is selected. In results from old releases of the lab,
     the most recent measurement is selected instead.
     """
-    valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
+    valid = [((window.repetition, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
     if shares.max_steal_difference is not None:
         valid.sort(key=lambda entry: entry[1].usage.steal, reverse=True)
     last = dict(valid)
@@ -147,7 +146,7 @@ def _to_valid(window: Window) -> ValidWindow:
     cores = None if usage is None else usage.cores[usage.demand.cgroup]
     if usage is None or cores is None:
         raise ValueError(f"a valid window has no usage: {window}")
-    source = f"window-{window.pair}-{window.pod}-{window.number}.jsonl:{usage.line}"
+    source = f"window-{window.repetition}-{window.pod}-{window.number}.jsonl:{usage.line}"
     return ValidWindow(pod=window.pod, cores=cores, usage=usage, source=source)
 
 
@@ -183,11 +182,13 @@ def explain_missing(shares: Shares) -> str:
     Return an empty string if no measurement is missing.
     """
     open_turns = [turn for turn, window in zip(shares.turns, select_valid(shares), strict=True) if window is None]
-    failed = [window for window in shares.windows if (window.pair, window.pod) in open_turns]
+    failed = [window for window in shares.windows if (window.repetition, window.pod) in open_turns]
     if not failed:
         return ""
     window = max(failed, key=lambda window: window.number or 0)
-    cause = f"repetition {window.pair} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
+    cause = (
+        f"repetition {window.repetition} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
+    )
     if window.usage and window.usage.steal > window.usage.max_steal:
         return f"{cause}; {find_provider(shares.provider).steal_remedy}"
     return cause

@@ -1,10 +1,10 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour pod, one pod at a time.
 
-A *window* is one period in which one pod is measured. Each repetition has a window for every pod. The code calls a
-repetition a *pair*, because it usually compares two pods.
+A *window* is one period in which one pod is measured. Each repetition has a window for every pod. The order of the pods
+alternates between repetitions, or is random.
 
-The order of the pods alternates between repetitions, or is random. Invalid windows are repeated at the end. A pod's
-windows are also repeated if it had much more CPU steal time than another pod.
+An invalid window is measured again at the end. So are a pod's windows if the node had much more CPU steal time during
+them than during those of another pod.
 """
 
 from __future__ import annotations
@@ -105,24 +105,23 @@ class WindowResult:
 
 @dataclass(slots=True)
 class Turn:
-    """The task of measuring one pod in one repetition, which can take several tries.
+    """The task of measuring one pod in one repetition. An invalid measurement is tried again.
 
-    * ``pair``: which repetition this is, starting at 1
-    * ``windows``: how many tries have been made
-    * ``failures``: how many of those count against the limit, ``TRIES``; a try that fails on a busy machine does not
+    ``tries`` counts all tries so far. ``failures`` counts the unsuccessful ones, except those that failed because the
+    machine was busy. The stage gives up after three failures.
     """
 
-    pair: int
+    repetition: int
     pod: str
-    windows: int = 0
+    tries: int = 0
     failures: int = 0
     steal: float = math.inf
     """The lowest fraction of CPU steal time in the valid measurements so far; infinity before the first valid one."""
 
     @property
     def label(self) -> str:
-        """The label in the latest measurement's file names, such as ``1-web-2`` for repetition 1, pod web, try 2."""
-        return f"{self.pair}-{self.pod}-{self.windows}"
+        """The part of the output file names that identifies the latest try: ``1-web-2`` is repetition 1, web, try 2."""
+        return f"{self.repetition}-{self.pod}-{self.tries}"
 
 
 def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
@@ -194,12 +193,12 @@ def _run_windows(ctx: StageContext) -> None:
     neighbour = _start_neighbour(ctx)
     ctx.ensure_critical()
     names = select_pods(ctx.experiment)
-    orders = [order_pods(names, pair, ctx.params["order"], ctx.seed) for pair in range(ctx.params["pairs"])]
+    orders = [order_pods(names, repetition, ctx.params["order"], ctx.seed) for repetition in range(ctx.params["pairs"])]
     plan = {"orders": orders, "compare": names, "seed": ctx.seed, "params": dict(ctx.params)}
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.save("node.json", ctx.get_node_json())
     ctx.script("pod_signal.py", "STOP", neighbour.uid)
-    _measure_turns(ctx, [Turn(pair, name) for pair, name in list_turns(orders)], neighbour)
+    _measure_turns(ctx, [Turn(repetition, name) for repetition, name in list_turns(orders)], neighbour)
 
 
 def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
@@ -264,7 +263,7 @@ def _announce(ctx: StageContext, turn: Turn, result: WindowResult) -> None:
     """
     if result.validity is not Validity.SPOILED:
         reasons = " and ".join(result.reasons)
-        ctx.progress(f"repetition {turn.pair} of pod {turn.pod} is invalid, as {reasons}; repeating such windows")
+        ctx.progress(f"repetition {turn.repetition} of pod {turn.pod} is invalid, as {reasons}; repeating such windows")
         return
     busiest = load.describe_busiest(load.find_busiest())
     left = quiet.format_budget(ctx.wait_budget.remaining_s)
@@ -296,13 +295,13 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
 
 def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:
     """Start the pod, measure its CPU usage once and request its deletion. Return whether the measurement is valid."""
-    turn.windows += 1
-    is_first = turn.windows == 1
+    turn.tries += 1
+    is_first = turn.tries == 1
     again = "" if is_first else ", again"
-    ctx.status(f"repetition {turn.pair} of {ctx.params['pairs']}, {turn.pod}{again}", done)
+    ctx.status(f"repetition {turn.repetition} of {ctx.params['pairs']}, {turn.pod}{again}", done)
     target = ctx.add_pod(turn.pod, **loads.choose_load(ctx.experiment, turn.pod))
     _wait_for_load(ctx, turn.pod, target)
-    listing = f"pods-{turn.pair}-{turn.pod}.json" if is_first else f"retry-pods-{turn.label}.json"
+    listing = f"pods-{turn.repetition}-{turn.pod}.json" if is_first else f"retry-pods-{turn.label}.json"
     pod_list = ctx.kubectl.get_text("pods", "-A")
     ctx.save(listing, pod_list)
     specs = {pod["metadata"]["name"]: pod["spec"] for pod in parse_object(pod_list)["items"]}
@@ -415,7 +414,10 @@ def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
 
 
 def params(options: Options) -> dict[str, Any]:
-    """Return the stage's parameters for the command-line options, such as ``pairs`` (repetitions) and ``window_s``."""
+    """Return the stage's parameters, such as the seconds of one measurement, for the given command-line options.
+
+    The number of repetitions has the key ``pairs``, which stored results depend on.
+    """
     return {
         "pairs": 1 if options.quick else options.reps,
         "order": options.order,

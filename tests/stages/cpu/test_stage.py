@@ -174,8 +174,10 @@ def too_late(snapshot: Record, number: int, count: int) -> Record:
 def exchanged_windows(raw: Raw) -> None:
     """Swap the valid windows of the two pods in every pair."""
     valid = [window for window in cpu.parse(raw).windows if not window.problems]
-    for pair in {window.pair for window in valid}:
-        one, other = (f"{pair}-{window.pod}-{window.number}" for window in valid if window.pair == pair)
+    for repetition in {window.repetition for window in valid}:
+        one, other = (
+            f"{repetition}-{window.pod}-{window.number}" for window in valid if window.repetition == repetition
+        )
         for form in ("window-{}.jsonl", "controller-{}.json"):
             first = form.format(one)
             second = form.format(other)

@@ -160,13 +160,13 @@ def _sum_plane_cores(load: MachineLoad) -> float:
     return sum(cores for cores in load.control_plane_cores.values() if cores is not None)
 
 
-def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
-    """Return the order in which the pods are measured in repetition number ``pair``, counted from 0.
+def order_pods(names: Sequence[str], repetition: int, mode: str, seed: int) -> list[str]:
+    """Return the order in which the pods are measured in a ``repetition``, counted from 0.
 
     The mode ``alternate`` reverses the order in every second repetition. Any other mode shuffles it, using ``seed``.
     """
     turn = list(names)
     if mode == "alternate":
-        return turn if pair % 2 == 0 else turn[::-1]
-    random.Random(f"{seed}/{pair}").shuffle(turn)
+        return turn if repetition % 2 == 0 else turn[::-1]
+    random.Random(f"{seed}/{repetition}").shuffle(turn)
     return turn
