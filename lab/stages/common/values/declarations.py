@@ -40,6 +40,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeAlias, TypeVar
 
+from typing_extensions import override
+
 from lab.core.model import Extended
 from lab.core.partial_text import UnknownPart
 from lab.core.texts import printable
@@ -311,12 +313,15 @@ class Record(Generic[T]):
 
 @dataclass(frozen=True)
 class Field(Declaration[T]):
-    """Declares one measured value, such as a pod's ``peak_mib``.
+    """Declares one measured value, such as a pod's peak memory usage.
 
-    ``name`` is what a claim in CLAIM.md calls the value. Without a name, only reports and exports have the value.
+    >>> peak = Field("peak_mib", read=lambda pod: pod["peak"])
+    >>> Record([peak]).build_view({"peak": 180})
+    {'peak_mib': 180}
 
-    ``read`` and ``source`` are functions of the measured item, such as the pod. ``read`` returns the value, or None if
-    it is missing. ``source`` returns the value's ``file:line`` in the raw output.
+    The predictions in CLAIM.md refer to the value by its ``name``. If the name is empty, they cannot use the value.
+    ``read`` returns the value, or None if it is missing. If the value is a mapping, reports get a row for each key.
+    ``source`` returns the ``file:line`` of the raw output from which the value came.
     """
 
     name: str
@@ -350,17 +355,14 @@ class Field(Declaration[T]):
     why_unknown: Callable[[T], UnknownPart | None] = lambda item: None
     """Returns a reason to treat the value as missing, such as a node that was short of CPU time, or None."""
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add this field's value to ``listed`` under the field's name, so that expressions in CLAIM.md can read it.
-
-        A field without a name adds nothing.
-        """
         if self.name:
             read = self.view or self.read
             listed[self.name] = self.why_unknown(item) or _strip_sources(read(item))
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the field's value as one row for reports and exports. A mapping gives one row per key."""
         if not self.applies(item):
             return
         is_unknown = self.why_unknown(item) is not None
@@ -395,11 +397,8 @@ class Field(Declaration[T]):
                 is_withheld=is_unknown,
             )
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the name that CLAIM.md may use for this field, as the only key of a dictionary.
-
-        A field without a name gives ``{}``. `lab plan` uses the result to find typos.
-        """
         return {self.name: self.shape(keys)} if self.name else {}
 
     def _convert_for_reports(self, value: Any) -> tuple[Scalar, str]:
@@ -418,50 +417,57 @@ class Field(Declaration[T]):
 class FieldPerKey(Declaration[T]):
     """Declares measured values whose names are not known in advance, such as the cgroup files that a user asks for.
 
-    In that example, the fields are:
-
-    * ``kind``: "file"
-    * ``list_names``: takes a cgroup, and returns the names of the files that were read, such as ``pids_max``
-    * ``declare``: takes one such name, and returns the :class:`Field` that reads its value
+    >>> files = FieldPerKey(
+    ...     kind="file",
+    ...     list_names=lambda cgroup: cgroup.keys(),
+    ...     declare=lambda name: Field(name, lambda cgroup: cgroup[name]),
+    ... )
+    >>> Record([files]).build_view({"pids_max": "100", "pids_current": "3"})
+    {'pids_max': '100', 'pids_current': '3'}
     """
 
     kind: str
     list_names: Callable[[T], Iterable[str]]
     declare: Callable[[str], Field[T]]
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add each value, such as a cgroup file's content, to ``listed``, so that CLAIM.md can read it by name."""
         for name in self.list_names(item):
             self.declare(name).add_to_view(item, listed, extras)
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield a report row for each of the values, such as each cgroup file that the user has listed."""
         for name in self.list_names(item):
             yield from self.declare(name).iter_values(item, place)
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return a dictionary whose keys are the names that CLAIM.md may use for these values, such as ``pids_max``."""
         return dict.fromkeys(keys.get(self.kind, ()))
 
 
 @dataclass(frozen=True)
 class Include(Declaration[T]):
-    """Merges the measured values of a component into those of its owner, such as a cgroup's into its container's.
+    """Includes the fields of one :class:`Record` in another, without an additional level of nesting.
 
-    CLAIM.md then reads ``containers['app'].cpu_weight``, not ``containers['app'].cgroup.cpu_weight``.
+    Here a container includes the fields of its cgroup. A prediction in CLAIM.md can then say ``cpu_weight`` instead of
+    ``cgroup.cpu_weight``:
 
-    In this example, ``select`` takes a container and returns its cgroup, and ``record`` declares a cgroup's values. If
-    ``select`` returns None, all these values are missing.
+    >>> cgroup_record = Record([Field("cpu_weight", lambda cgroup: cgroup["cpu.weight"])])
+    >>> container_record = Record([Include(cgroup_record, select=lambda container: container["cgroup"])])
+    >>> container_record.build_view({"cgroup": {"cpu.weight": 20}})
+    {'cpu_weight': 20}
+
+    If the container has no cgroup, the values are missing:
+
+    >>> container_record.build_view({"cgroup": None})
+    {'cpu_weight': None}
     """
 
     record: Record[Any]
     select: Callable[[T], Any]
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of a component, such as a container's cgroup, to the data against which CLAIM.md is checked.
-
-        If the component is missing, each of its values is added as None.
-        """
         part = self.select(item)
         if part is not None:
             self.record.add_to_view(part, listed, extras)
@@ -469,61 +475,60 @@ class Include(Declaration[T]):
         listed |= dict.fromkeys(_list_names(self.record.listed))
         extras |= dict.fromkeys(_list_names(self.record.extras))
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield a report row for each included value, such as each file of a container's cgroup."""
         part = self.select(item)
         if part is not None:
             yield from self.record.list_values(part, place)
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return a dictionary keyed by the names of a component's values, such as ``cpu_weight`` for a cgroup.
-
-        `lab plan` uses it to find typos in CLAIM.md.
-        """
         return self.record.describe(keys)
 
 
 @dataclass(frozen=True)
 class Nested(Declaration[T]):
-    """Declares a group of values that CLAIM.md reads through one attribute, as in ``pods['web'].pod.cpu_weight``.
+    """Nests the fields of one :class:`Record` under a name in another.
 
-    In this example, the group is the files of the pod-level cgroup, and its ``name`` is "pod". ``select`` takes a pod
-    and returns that cgroup. ``record`` declares a cgroup's values.
+    Here the fields of a pod's cgroup are nested under ``cgroup``. A prediction in CLAIM.md then says
+    ``cgroup.cpu_weight``:
+
+    >>> cgroup_record = Record([Field("cpu_weight", lambda cgroup: cgroup["cpu.weight"])])
+    >>> pod_record = Record([Nested("cgroup", cgroup_record, select=lambda pod: pod["files"])])
+    >>> pod_record.build_view({"files": {"cpu.weight": 20}})
+    {'cgroup': {'cpu_weight': 20}}
     """
 
     name: str
     record: Record[Any]
     select: Callable[[T], Any]
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add a nested entry, such as ``"pod": {"cpu_weight": 20}``, to the data against which CLAIM.md is checked."""
         listed[self.name] = self.record.build_view(self.select(item))
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield a report row for each value in the group, such as each file of a pod's cgroup."""
         yield from self.record.list_values(self.select(item), place, self.name)
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that CLAIM.md may use for these nested values, so that `lab plan` can find typos.
-
-        For ``pods['web'].pod.cpu_weight``, the result is a tree such as ``{"pod": {"cpu_weight": None}}``.
-        """
         return {self.name: self.record.describe(keys)}
 
 
 @dataclass(frozen=True)
 class Collection(Declaration[T]):
-    """Declares the same values for each member of a group, such as each pod of a stage.
+    """Repeats the fields of a :class:`Record` for each of several items, such as each pod of a stage.
 
-    For example, CLAIM.md can read ``pods['web'].peak_mib`` from a collection with these fields:
+    With this declaration, a prediction in CLAIM.md can use ``pods['web'].peak_mib``:
 
-    * ``name``: "pods"; without a name, only reports and exports have the values
-    * ``record``: the declaration of one pod's values
-    * ``select``: a function that returns the pods by name
-    * ``kind``: "pod", which says what the keys name; without a kind, CLAIM.md sees a list
+    >>> pod_record = Record([Field("peak_mib", lambda pod: pod["peak"])])
+    >>> pods = Collection("pods", pod_record, select=lambda node: node["pods"], kind="pod")
+    >>> Record([pods]).build_view({"pods": {"web": {"peak": 180}, "db": {"peak": 95}}})
+    {'pods': {'web': {'peak_mib': 180}, 'db': {'peak_mib': 95}}}
 
-    ``unlisted`` declares further members, such as deleted pods. CLAIM.md can look them up by name, but an expression
-    that iterates over ``pods`` skips them.
+    Without a ``kind``, CLAIM.md gets a list instead of a mapping. With an empty ``name``, it gets nothing, and the
+    values appear only in reports.
     """
 
     name: str
@@ -531,12 +536,10 @@ class Collection(Declaration[T]):
     select: Callable[[T], Mapping[Any, Any]]
     kind: str = ""
     unlisted: Collection[T] | None = None
+    """Further items, such as deleted pods, that CLAIM.md can look up by name but that a loop over all items skips."""
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the values of all members, such as all pods, to the data against which CLAIM.md is checked.
-
-        An example of the added entry is ``"pods": {"web": {"peak_mib": 180}, "db": {"peak_mib": 95}}``.
-        """
         if not self.name:
             return
         members = self._build_views(item)
@@ -544,20 +547,16 @@ class Collection(Declaration[T]):
             members = Extended(members, self.unlisted._build_views(item))
         listed[self.name] = members if self.kind else list(members.values())
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of every member of the collection, such as every pod, as rows for reports and exports."""
         place = replace(place, kind=self.kind or place.kind)
         for key, member in self.select(item).items():
             yield from self.record.list_values(member, place, key)
         if self.unlisted:
             yield from self.unlisted.iter_values(item, place)
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that CLAIM.md may use with this collection, so that `lab plan` can find typos.
-
-        In ``pods['web'].peak_mib``, these names are ``pods``, ``web`` and ``peak_mib``. Return ``{}`` for a collection
-        that appears only in reports.
-        """
         if not self.name:
             return {}
         member = self.record.describe(keys)
@@ -577,16 +576,16 @@ class Alias(Declaration[T]):
 
     declaration: Field[T] | Nested[T]
 
+    @override
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the value to the data against which CLAIM.md is checked, under the alias's name, such as ``class``."""
         self.declaration.add_to_view(item, listed, extras)
 
+    @override
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield nothing, because an alias has no rows in reports and exports."""
         yield from ()
 
+    @override
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return a dictionary with one key, the alias (like ``class``), so that `lab plan` accepts it in CLAIM.md."""
         return self.declaration.describe(keys)
 
 
