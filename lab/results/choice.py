@@ -46,7 +46,7 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def flags(self) -> tuple[object, ...]:
-        """The values of ``--order`` and ``--reps`` that the measurement recorded; None for an unrecorded value."""
+        """The measurement's ``--order`` (of the pods) and ``--reps`` (repetitions); None for an unrecorded value."""
         return tuple(self.attempt.stamp.inputs.get(name) for name in FLAG_BY_INPUT)
 
     @cached_property
@@ -56,7 +56,7 @@ class Candidate(Generic[Stored]):
 
     @cached_property
     def difference(self) -> IdentityDifference:
-        """What would be different if the measurement were repeated now: the user's files, or how the lab measures."""
+        """What has changed since the measurement was made: the user's files, or the way in which the lab measures."""
         return compare_with_today(self.attempt, self.identity, self.experiment)
 
     @property
@@ -91,11 +91,11 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
     """Return the user's newest measurement for each combination of ``--reps`` and ``--order`` that the user has run.
 
+    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. Measurements of outdated
+    manifests are ignored. If all are outdated, the most recently measured manifests count as the current ones.
+
     For example, the user ran ``--reps 3`` on Monday and Tuesday, and ``--reps 1`` on Wednesday. The result has the
     measurements from Tuesday and Wednesday.
-
-    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. Only those that match the
-    experiment's current files are considered. If none does, those with the same files as the newest one are considered.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)

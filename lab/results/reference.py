@@ -15,10 +15,10 @@ from lab.core.model import JSON
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key in ``stamp.json`` that marks an imported copy of a measurement that ships with the lab.
+"""The key in ``stamp.json`` that marks a measurement as a copy of one that ships with the lab.
 
-Shipped measurements are normally recognised by their run IDs in ``shipped_runs.txt``. The key identifies a copy whose
-run ID is not listed there.
+Shipped measurements are normally recognised by their run IDs. An import from another results folder can give the copy a
+new run ID, so this key is needed.
 """
 
 

@@ -25,9 +25,9 @@ class State(StrEnum):
     """
 
     ELSEWHERE = "elsewhere"
-    """The stage was not measured on this type of node, and need not be, because another type supplies the result.
+    """The stage was not measured on this type of node, and need not be: one result on any type of node is enough.
 
-    For example, the result is missing on a droplet, but a local node has it or will get it in the next run.
+    For example, a stage has not run on droplets, but it has run locally, or will do so in the next run.
     """
     REMOVED = "removed"
     """The stage was measured, but is not among the experiment's current stages."""

@@ -329,8 +329,8 @@ class Store:
 class AttemptWriter:
     """Collects the raw output of a running stage, which :meth:`seal` then stores as an attempt (one measurement).
 
-    If the stage is interrupted, the ``with`` block ends before :meth:`seal`, and no file remains in the results folder.
-    If the output was collected in a ``scratch`` folder, it stays there, even after SIGKILL.
+    If the stage is interrupted before :meth:`seal`, no file remains in the results folder. To keep the partial output
+    for diagnosis, even after SIGKILL, pass a ``scratch`` folder in which to collect it.
     """
 
     def __init__(self, folder: Path, record: JSON, scratch: Path | None) -> None:

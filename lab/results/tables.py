@@ -80,7 +80,7 @@ class StageTable:
 
     @property
     def setup(self) -> node_setup.NodeSetup:
-        """The build of the lab's kernel on the table's nodes, and whether they ran kube-proxy and CoreDNS."""
+        """Which build of the lab's kernel these results were measured with, and whether kube-proxy and CoreDNS ran."""
         return self.identities[self.attempts[0].cell.name].setup
 
     @property
@@ -108,8 +108,8 @@ class StageTable:
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a 12-character hash of a measurement's inputs, such as manifests and node scripts.
 
-        If the lab has since changed how it measures these pods, that fact is hashed too. An old result and a new result
-        then show different hashes even if their files are the same.
+        The hash also reflects the lab's measuring method, if a later change to that method matters for this table. An
+        outdated result then has another hash than a new one, even if their files are the same.
         """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
@@ -158,9 +158,9 @@ class Group:
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether these tables are shown apart from the main results because another release of the lab made them.
+        """Whether these tables are separate from the main results because another release of the lab measured them.
 
-        The other possible reason for showing them apart is a different node setup, such as another kernel build.
+        If False, they are separate because of a different node setup, such as another kernel build.
         """
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -169,9 +169,9 @@ class Group:
         return False
 
     def describe_other_setup(self) -> list[str]:
-        """Return sentences that say how the nodes behind these tables differed from those behind the main results.
+        """For a second group of tables: return sentences that say how its nodes differed from those of the first group.
 
-        For example: "For these, Services were running; for the others, Services were not running."
+        For example, one group may have been measured with kube-proxy and CoreDNS, and the other without.
         """
         texts = []
         for stage, table in self.tables.items():
@@ -246,10 +246,10 @@ def _count_current(groups: Sequence[Group]) -> int:
 
 
 def _split_by_release(standings: Sequence[Standing]) -> list[StageTable]:
-    """Split the results of one stage into tables, since different releases of the lab may have measured differently.
+    """Split the results of one stage into tables whose results all have the same input hashes and node setup.
 
-    All columns of a table have the same inputs and node setup. The tables that match this release of the lab come
-    first, and otherwise newer tables precede older ones.
+    Results differ in these if, for example, a new release of the lab has changed a node script. The tables that match
+    this release come first, and otherwise newer tables precede older ones.
     """
     by_key = group_pairs((_get_table_key(standing.identity), standing) for standing in standings if standing.identity)
     return sorted((StageTable(standings=tuple(members)) for members in by_key.values()), key=_rank_table)
@@ -265,11 +265,11 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Divide the result tables of one type of node into groups. A report shows each group as a separate section.
+    """Divide the result tables of one type of node into groups, with at most one table per stage in each group.
 
-    A group has at most one table per stage. ``stages`` has a list of tables for each stage, the most current first. For
-    example, ``[[class_new], [cpu_new, cpu_old]]`` gives one group with ``class_new`` and ``cpu_new``, and another with
-    ``cpu_old``.
+    A stage has several tables if, for example, two releases of the lab measured it. ``stages`` has a list for each
+    stage, with the preferred table first. ``[[class_new], [cpu_new, cpu_old]]`` gives one group with ``class_new`` and
+    ``cpu_new``, and another with ``cpu_old``.
     """
     groups: list[Group] = []
     for tables in zip_longest(*stages):

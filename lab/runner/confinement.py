@@ -54,7 +54,7 @@ FULL_SHARE = 0.95
 FULL_S = 60.0
 """A node's virtual machine is unpinned from its host core after it has saturated that core for this many seconds.
 
-This is much shorter than the lab's timeout for pods, so that the node is unpinned before a wait for pods fails.
+Pods start slowly on a saturated core, so this is much shorter than the lab's timeout for starting pods.
 """
 
 
@@ -86,7 +86,7 @@ class Confinement:
                 return
 
     def confine(self, machine_pid: int | None) -> None:
-        """Pin the processes of a node's virtual machine to the reserved core, if the host permits that."""
+        """Pin the node's virtual machine to the host core that :meth:`reserve` chose, if the host permits that."""
         if not self.cpus or machine_pid is None:
             return
         try:

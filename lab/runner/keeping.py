@@ -23,10 +23,10 @@ SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
-"""With ``--keep``, the lab tells the user what the cluster lacks. This is the item about AppArmor.
+"""If a cluster stays running after the run (``--keep``), the lab lists what it lacks. This is the item on AppArmor.
 
-The lab's own kernel is built without AppArmor. Debian's kernel has AppArmor, but containerd also needs apparmor_parser,
-which the node image lacks.
+A local node boots either the lab's own kernel or Debian's. The first has no AppArmor. The second has it, but containerd
+also needs apparmor_parser, which the node image lacks.
 """
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
 NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
@@ -36,8 +36,9 @@ NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
     """Prepare a cluster to be handed over to the user (``--keep``), and return a sentence on what the cluster lacks.
 
-    With ``is_for_work``, the kubelet is restarted with settings for ordinary use. Pass False to preserve a failure for
-    inspection. ``missing_services`` says why kube-proxy and CoreDNS cannot run, and is empty if they can.
+    If ``is_for_work`` is true, the kubelet is restarted with settings for ordinary use. After a failure it is false, so
+    that the user can inspect the kubelet as it was. ``missing_services`` says why kube-proxy and CoreDNS cannot run,
+    and is empty if they can.
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:
@@ -97,8 +98,8 @@ def check_reachable(cluster: Cluster) -> None:
 def describe_failed_hand_over(lab: Lab) -> str:
     """Return the message that the lab could not prepare a cluster for the user's own work (``--keep``).
 
-    With ``--real-images``, that preparation installs a policy against pods with access to the node. The message then
-    warns that the policy may be missing.
+    With ``--real-images``, the message also warns that the admission policy against privileged pods and similar objects
+    may be missing.
     """
     if lab.experiment.node.real_images:
         return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"

@@ -102,7 +102,11 @@ class Lab:
         )
 
     def fetch_images(self, plan: Plan) -> Images:
-        """Return the container images to load on a node: the experiment's, and any for the user's work (``--keep``)."""
+        """Return the container images to load on a node.
+
+        These are the experiment's images, plus any that the user has asked for in order to work on the node after the
+        run.
+        """
         return self.preparation.fetch_images(self.experiment, plan.kept_images)
 
     def needs_addons(self, plan: Plan) -> bool:

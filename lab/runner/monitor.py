@@ -1,4 +1,4 @@
-"""Monitor a running stage from a background thread, for CPU load, pauses of the lab or node, and hung programs."""
+"""Monitor a running stage from a background thread: record CPU load, and detect a frozen machine or a hung program."""
 
 from __future__ import annotations
 
@@ -34,10 +34,9 @@ Check = Callable[[], None]
 
 
 def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether the pods of a stage are meant to compete for CPU. If so, a pod that waits for CPU is no fault.
+    """Return whether the pods of a stage are meant to compete for CPU, so that waiting for CPU is expected.
 
-    The pods are meant to compete if the stage needs an otherwise idle machine (``stage.quiet``, as in ``cpu``), if the
-    experiment sets ``contention``, or if a container runs a busy loop.
+    That is so in the ``cpu`` stage, if the experiment sets ``contention``, or if a container runs a busy loop.
     """
     if stage.quiet or experiment.node.contention:
         return True
@@ -76,8 +75,8 @@ def watch(stage: Stage, context: StageContext, confinement: Confinement) -> Iter
 def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
     """Call the checks periodically in a background thread during the ``with`` block.
 
-    An exception in a check does not stop the thread, because missing checks would look as if the lab's process had been
-    frozen. The first such exception is added to ``context.problems`` after the block.
+    If a check raises an exception, the thread continues, because one of the other checks needs regular calls to detect
+    a frozen machine. The first such exception is added to ``context.problems`` after the block.
     """
     ticks = itertools.count(1)
     errors: list[Exception] = []

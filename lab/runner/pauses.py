@@ -1,4 +1,4 @@
-"""Detect that the lab or its node stood still during a stage, for example because the machine was suspended.
+"""Detect that the lab or its node was frozen during a stage, for example because a laptop was suspended.
 
 Such a pause invalidates the durations that the stage measures.
 """
@@ -15,9 +15,9 @@ from lab.kubernetes.contract import Cluster
 from lab.nodes.local import processes
 
 THRESHOLD_S = 5.0
-"""The shortest delay, in seconds, that counts as a pause of the lab or its node.
+"""If the lab or its node is frozen for at least this many seconds, as on a suspended laptop, the lab records a pause.
 
-The value is high so that a machine that is only busy or swapping does not count as paused. A shorter pause does little
+The value is high so that a machine that is only busy or swapping does not count as frozen. A shorter pause does little
 harm, because the durations that the lab measures by polling are uncertain by a few seconds anyway.
 """
 MOST_DRIFT = 0.1
@@ -37,10 +37,10 @@ class Pause:
 
 
 class PauseDetector:
-    """Detects that the lab or its node stood still, by sampling the clocks and the state of the node's processes.
+    """Detects that the lab or its node was frozen, as on a suspended laptop, by sampling clocks and process states.
 
-    To count SSH outages as pauses too, pass ``outages_s``: the live list to which the connection appends the duration
-    of each outage.
+    To count SSH outages as pauses too, pass ``outages_s``. The SSH connection appends the duration of each outage to
+    that list.
     """
 
     def __init__(self, cluster: Cluster, outages_s: Sequence[float] = ()) -> None:
@@ -56,9 +56,10 @@ class PauseDetector:
         self._earlier_outages = len(outages_s)
 
     def finish(self) -> None:
-        """Complete the list of pauses when the stage ends, adding SSH outages and time spent stopped by SIGSTOP.
+        """At the end of a stage, complete ``pauses``, the list of periods in which the lab or the node was frozen.
 
-        The clocks are checked once more, because after a pause the stage can end before the monitor thread wakes up.
+        This adds SSH outages, and the time for which the node's processes were stopped by SIGSTOP. It also takes a last
+        sample, because after a pause the stage can end before the monitor thread wakes up.
         """
         self.sample()
         self._add("a process of the node was stopped", self._stopped_s)
@@ -110,6 +111,6 @@ def format_pauses(pauses: Sequence[Pause]) -> str:
 
 
 def explain_pauses(pauses: Sequence[Pause]) -> str:
-    """Return the message that explains why a paused stage has UNKNOWN verdicts. It names the longest pause."""
+    """Return the message that a stage's times are invalid because the run was frozen. It names the longest pause."""
     longest = max(pauses, key=lambda pause: pause.seconds)
     return f"the run was paused for {longest.seconds:.0f} s ({longest.cause}), so its times are invalid: measure again"

@@ -37,14 +37,15 @@ class Images(Protocol):
 class Preparation(Protocol):
     """The extra work that a user's own pods need, beyond creating them.
 
-    An implementation fetches the pods' container images, isolates the pods from the node, masks Secret values in
-    output, and submits the unmodified pods to the API server's admission.
+    An implementation fetches the pods' container images, and masks Secret values in output. It denies the pods access
+    to the node, such as hostPath volumes. Because the lab edits pods before running them, it also checks in a dry run
+    that the API server admits each unedited pod.
     """
 
     def validate(self, experiment: Experiment) -> None:
-        """Raise UsageError if the experiment runs the pods' real images (``--real-images``) but cannot do so.
+        """Raise UsageError if the experiment runs the pods' real images (``--real-images``) but cannot do so safely.
 
-        For example, the experiment may have a pod that cannot be isolated from the node.
+        Code from a real image must not get access to the node, so a pod that requires such access may be refused.
         """
 
     def needs_registry(self, experiment: Experiment) -> bool:

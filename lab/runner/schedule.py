@@ -99,7 +99,8 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
 def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
     """Return how many local nodes of this size can run at once on this machine; at least one.
 
-    The limits are the available memory and two virtual CPUs per real CPU. With more, the nodes would starve each other.
+    The nodes must fit into the available memory. They may have at most two virtual CPUs per real CPU, or they would
+    starve each other.
     """
     import psutil
 

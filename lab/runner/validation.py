@@ -71,9 +71,10 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 
 
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
-    """Check that the Kubernetes releases unknown to the lab can be downloaded, and return any errors by version.
+    """Check that the Kubernetes releases of a run can be downloaded, and return any errors by version.
 
-    The releases in question are the version of ``cell`` and any version to which the experiment upgrades the cluster.
+    This covers the version of ``cell`` and any version to which the experiment upgrades the cluster. Releases in the
+    lab's built-in list are skipped.
     """
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):

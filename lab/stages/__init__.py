@@ -78,8 +78,8 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
     """Return the names of the stages that run if the command line selects none.
 
-    If cases.toml lists stages under ``[stages]``, exactly those run. Otherwise the stages in ``claimed`` run, which are
-    those that CLAIM.md refers to, together with a default:
+    If cases.toml lists stages under ``[stages]``, exactly those run. Otherwise the result has the stages that CLAIM.md
+    refers to (``claimed``), followed by a default:
 
     * ``steps``, if the experiment has steps;
     * or else ``watch``, if the experiment uses real images;

@@ -36,18 +36,19 @@ POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
 """The contents of a container's cgroup files, such as ``memory.high``, if no optional kubelet feature sets them.
 
-``memory.swap.max`` has two such values, because it is 0 under `NoSwap`.
+For ``memory.swap.max``, both the kernel's default (``max``) and the value under `NoSwap` (0) count.
 """
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
-"""The functions that save what containers see from inside, such as Downward API variables and memory volumes."""
+"""The functions that save what containers see from inside, such as Downward API variables and tmpfs volume sizes."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
 
 
 def list_extra_files(experiment: Experiment, stage: str) -> dict[str, str]:
-    """Return the extra cgroup files that cases.toml asks a stage to read, as in ``{"files": "cpuset.cpus.effective"}``.
+    """Return the extra cgroup files that cases.toml asks a stage to read, as in ``{"files": "pids.max io.max"}``.
 
-    The dictionary is empty if there are none. It has this form so that it can be hashed with the stage's manifests.
+    Return ``{}`` if there are none. The caller adds the result to the stage's manifests, so that it is hashed with
+    them.
     """
     files = to_tuple(experiment.get_settings(stage).files)
     return {"files": " ".join(files)} if files else {}
@@ -63,9 +64,9 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name.
+    """Return the YAML of the stage's pods, other Kubernetes objects and namespace, by name, for hashing.
 
-    If cases.toml lists extra cgroup files to read, the result also has their names, under the key ``files``.
+    If cases.toml lists extra cgroup files to read, their names are added so that they are hashed too.
     """
     names = (*STAGE.list_used_pods(experiment), "namespace")
     return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
@@ -127,7 +128,7 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
 def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entry]:
     """Yield a table entry for each cgroup and OOM setting of a pod and its containers.
 
-    If the pod is wrongly BestEffort, the settings that follow from the QoS class are highlighted.
+    If the pod is BestEffort despite having requests or limits, the settings that follow from its class are highlighted.
     """
     spec = pod.listed.spec if pod.listed else None
     has_wrong_class = qos_class.choose_tone(pod.cgroup_class, spec) == "bad"
@@ -154,8 +155,9 @@ def _iter_files(
 ) -> Iterator[Entry]:
     """Yield a table entry for each file of a cgroup.
 
-    ``tone`` is the highlighting for the files that depend on the QoS class; the files in ``independent`` get none. If a
-    file's content is in ``defaults``, such as ``max`` for ``memory.high``, its entry is marked as uninteresting.
+    * ``defaults``: the default contents of each file, such as ``max`` for ``memory.high``; reports may hide a default
+    * ``tone``: the highlighting for the files whose content depends on the QoS class
+    * ``independent``: the files whose content does not depend on that class
     """
     for value in CGROUP.list_values(cgroup, key=owner):
         file = value.label

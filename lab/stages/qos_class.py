@@ -50,8 +50,8 @@ RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
     """Return a table of each pod's ``status.qosClass``.
 
-    Reports add a column for the QoS class in the cgroup path if that differs from the status of any pod. They add a
-    column for ``spec.resources`` if any pod has ``resources: {}``.
+    If some pod's cgroup path shows another class than its status does, reports add a column for the cgroup's class. If
+    some pod has ``resources: {}``, they add a column for ``spec.resources``.
     """
     entries = []
     for name, label in label_pods(node.pods, labels):

@@ -38,9 +38,9 @@ POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": Fals
 DEFAULT_QUOTA = "no-besteffort"
 DEFAULT_SPEC = {"hard": {"pods": "0"}, "scopes": ["BestEffort"]}
 PLAN = "plan.json"
-"""The output file with the order in which the pods were submitted, which matters if a quota can fill up.
+"""The output file with the order in which the pods were submitted. The order matters if a quota can fill up.
 
-The lab's default quota admits the same pods in any order, so the file is absent if that is the only quota.
+The file is not written if the only quota is the lab's own, which simply refuses every BestEffort pod.
 """
 MODES = ("dry_run", "create")
 
@@ -314,7 +314,7 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 
 
 def _plan_additions(experiment: Experiment) -> list[Addition]:
-    """Predict which pods will be refused because the lab adds its quota against BestEffort pods to the user's quotas.
+    """Predict which pods will be refused only because the lab adds a quota of its own, which forbids BestEffort pods.
 
     `lab plan` warns if a claim in CLAIM.md refers to such a pod. No prediction is made if the experiment has a
     LimitRange, which could change the pods' QoS classes.

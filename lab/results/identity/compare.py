@@ -149,8 +149,10 @@ def identify_plan(
     """Describe a planned measurement in a form that can be compared with stored measurements.
 
     ``stamp`` has the hashes of the manifests and node scripts, and the settings from cases.toml. ``environment`` has
-    the facts about the node, such as ``{"vcpus": "2"}``. ``edited_scripts`` names the node scripts that the user has
-    edited; a change in any other script is attributed to the lab.
+    the facts about the node, such as ``{"vcpus": "2"}``.
+
+    ``edited_scripts`` names the node scripts that the user has edited. If any other script differs from a stored
+    measurement's, the comparison concludes that a new release of the lab has changed it.
     """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}

@@ -1,7 +1,7 @@
 """Find old results of the cpu stage that are not good enough by today's rules.
 
-The stage measures each pod's CPU time during fixed periods, called windows. Today it repeats a window if one pod had
-more CPU steal time than another, for example. Old releases of the lab accepted such a window.
+For example, today's lab measures a pod again if there was clearly more CPU steal time than for another pod. Old
+releases of the lab accepted the first measurement.
 """
 
 from __future__ import annotations

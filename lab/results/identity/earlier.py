@@ -1,7 +1,7 @@
-"""Make attempts (stored measurements of a stage) from earlier releases of the lab comparable with new attempts.
+"""Make stored measurements from earlier releases of the lab comparable with new ones.
 
-This module recovers settings that old attempts did not record, such as which pods the cpu stage compared. It also
-updates the digests of pods that the lab now renders differently.
+This module recovers settings that old measurements did not record, such as which pods the cpu stage compared. It also
+updates the hashes of pod manifests that the lab now renders differently.
 """
 
 from __future__ import annotations
@@ -145,10 +145,10 @@ def _update_replaced_loads(
 
 
 def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:
-    """Return the entries of ``stored`` (a measurement's input hashes) for manifests that are rendered from templates.
+    """Return the stored hashes of only those manifests that are rendered from Jinja templates.
 
-    Such a manifest can change even if the ``manifests/`` folder is unchanged. The template, or a file that it includes,
-    can lie outside the experiment's folder.
+    A template can include files from outside the experiment. An unchanged ``manifests/`` folder therefore does not
+    prove that such a manifest is unchanged.
     """
     digests = {}
     for name, case in experiment.cases.items():

@@ -17,11 +17,11 @@ HOG_OUTPUT = "hog.jsonl"
 def had_higher_target(attempt: Attempt) -> bool:
     """Return whether an old eviction measurement left too much memory available, so that the pressure was too weak.
 
-    The lab allocates memory until the node's MemAvailable falls to a target. The answer is True in these cases:
+    The lab allocates memory until the node's MemAvailable falls to a target. The answer is True in any of these cases:
 
     * The kubelet saw no shortage, although MemAvailable was below the eviction threshold.
     * Today's lab would choose a clearly lower target.
-    * Today's lab would find no target that is both safe and low enough.
+    * Today's lab would refuse to run, because the necessary target is so low that the node could stop responding.
     """
     for name in attempt.files:
         # The stage's parser reports output that is cut or damaged.

@@ -26,8 +26,8 @@ ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
     """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
 
-    ``kernel_release`` is empty unless the kernel is the lab's own. The features in ``kernel_lacks`` are part of the
-    setup because older builds of that kernel differ in their features but have the same release string.
+    ``kernel_release`` is empty unless the node runs the lab's own kernel. Old builds of that kernel share one release
+    string. To tell them apart, the features that a build lacks are appended, as in "7.2.12 without FEATURE".
     """
     setup = {}
     if kernel_release and kernel_lacks:
@@ -73,7 +73,10 @@ def list_differing(setup: NodeSetup, other: NodeSetup) -> tuple[str, ...]:
 
 
 def get_text(setup: NodeSetup, name: str) -> str:
-    """Return the ``kernel`` or ``services`` entry of a node setup, or a text such as "not running" if it is absent."""
+    """Describe one part of a node's setup for a message: its ``kernel``, or its ``services`` (kube-proxy and CoreDNS).
+
+    Examples are "not the lab's own" for the kernel, and "not running" for the services.
+    """
     return setup.get(name, ABSENT[name])
 
 

@@ -41,7 +41,10 @@ The wait applies to pods that write files, whose working set keeps growing for a
 """
 EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
-"""Parts of a container's command which show that the container wrote files. They are looked for in old results."""
+"""Substrings that identify the command of a container that writes files.
+
+They are used to find old eviction results in which the lab should have waited for such a container.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -156,7 +159,7 @@ def _submits_under_admission_objects(attempt: Attempt, experiment: Experiment) -
 
 
 def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether ``attempt`` is of the cpu stage, and used up its retries without a valid figure for some pod."""
+    """Return whether ``attempt`` is a cpu measurement that gave up on at least one pod after three invalid tries."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -165,7 +168,7 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether ``attempt`` is of the cpu stage, and CPU steal time differed too much between its pods."""
+    """Return whether ``attempt`` is a cpu measurement in which one pod met clearly more CPU steal time than another."""
     if attempt.stage != "cpu":
         return False
     from lab.results.identity import cpu_windows
@@ -184,8 +187,9 @@ def may_have_same_sources(attempt: Attempt, experiment: Experiment) -> bool:
 def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether an old measurement may have applied a LimitRange or quota to the wrong pods.
 
-    That could happen because the lab runs the pods of several namespaces in one. The only evidence is in the current
-    manifests. If those are known to differ from the measured ones, there is no evidence, and the answer is False.
+    Old releases of the lab put all pods and policies into one namespace. A result does not record the original
+    namespaces, so this function reads them from the current manifests. If those have been edited since, it cannot tell,
+    and returns False.
     """
     if not experiment.merges_namespaces or not may_have_same_sources(attempt, experiment):
         return False
@@ -193,9 +197,9 @@ def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether the lab replaced the user's CPU load in a pod during a stored measurement of the cpu stage.
+    """Return whether an old cpu measurement ignored the number of busy processes that the user had set for a pod.
 
-    Earlier releases of the lab ran one busy process in each measured pod, even if the user had asked for four.
+    Earlier releases of the lab always ran exactly one busy process in each measured pod.
     """
     if attempt.stage != "cpu" or experiment.load_error:
         return False
@@ -314,9 +318,10 @@ def _could_not_settle(pod: JSON) -> bool:
 
 
 def _get_upgrade(step: JSON, component: str) -> str:
-    """Return what a step's ``upgrade`` sets for a component: a version such as ``v1.37.1``, or a feature gate.
+    """Return what an entry of ``[[steps]]`` in cases.toml changes in a component such as the kubelet.
 
-    Return an empty string if the step does not upgrade that component.
+    The change is a new version, such as ``v1.37.1``, or a feature gate setting, such as ``NAME=false``. Return an empty
+    string if the step does not change that component.
     """
     changes: dict[str, str] = step.get("upgrade") or {}
     return changes.get(component, "")

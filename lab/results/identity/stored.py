@@ -110,10 +110,7 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
 
 
 def compare_with_today(attempt: Attempt, identity: Identity, experiment: Experiment) -> IdentityDifference:
-    """Return what would be different if a stored measurement were repeated now with the same flags.
-
-    A difference can be in the user's files, such as an edited manifest, or in how the lab measures.
-    """
+    """Return what has changed since a stored measurement: the user's files, or the way in which the lab measures."""
     if identity.experiment_error:
         return IdentityDifference(inputs=(), environment=(), release=())
     stored = identity.inputs.inputs
@@ -141,9 +138,10 @@ def has_upgrade_path(attempt: Attempt) -> bool:
 
 
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
-    """Return the experiment with the upgrade steps that ``--path`` generated for a stored measurement.
+    """Return a copy of the experiment that includes the cluster upgrades of a stored measurement.
 
-    If the measurement did not use ``--path``, return the experiment unchanged.
+    The user can request upgrades with a flag such as ``--path v1.36.5,v1.37.1``, so they are not in the experiment's
+    files. If the measurement did not use that flag, return the experiment unchanged.
     """
     tables = recorded.read_steps(attempt)
     if tables == experiment.step_tables:

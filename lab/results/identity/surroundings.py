@@ -34,10 +34,10 @@ def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def left_object_behind(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a stored measurement moved a pod out of a ``kube-*`` namespace but left behind an object it needs.
+    """Return whether an old release of the lab would have run one of these pods without an object that it needs.
 
     For example, a pod and its ConfigMap are written for ``kube-system``. The lab runs the pod in another namespace, and
-    earlier releases did not copy the ConfigMap there. The caller must check that ``attempt`` is from such a release.
+    old releases did not copy the ConfigMap there. The caller must check that ``attempt`` is from such a release.
     """
     copies = policies.find_copies(by_name[attempt.stage], experiment)
     return any(f"manifest/{obj.case}" in attempt.stamp.inputs for obj in copies)

@@ -114,9 +114,10 @@ class Stage(StagePods, Generic[ObservationT]):
 
     # Further inputs. All but ``validate`` and ``configure`` are part of the stamp.
     settings: Callable[[Experiment], dict[str, Any]] | None = None
-    """Returns the settings of cases.toml that change the measurement without changing a manifest.
+    """Returns the stage's settings from the experiment's configuration file (cases.toml), such as the pods to compare.
 
-    The settings are stored with each result. Without this function, the lab stores the list of the stage's pods.
+    The settings are stored with each result, because they can change a measurement without changing a manifest. Without
+    this function, the lab stores the list of the stage's pods.
     """
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     """Returns the stage's ``ctx.params``, such as ``{"reps": 3}``, for the given command-line flags."""
@@ -125,7 +126,10 @@ class Stage(StagePods, Generic[ObservationT]):
     validate: Callable[[Setup], None] = lambda setup: None
     """Raises UsageError if the experiment cannot be measured. It is called before a node starts."""
     configure: Callable[[Experiment], Stage[Any]] | None = None
-    """Returns the variant of the stage to run if the experiment sets ``real_images``."""
+    """Returns an adjusted copy of the stage for an experiment that runs its pods' real images instead of busybox.
+
+    Without this function, the stage is the same in both cases.
+    """
 
     # Reporting.
     remarks: Callable[[ObservationT], list[str]] = lambda observation: []
@@ -194,7 +198,8 @@ class Stage(StagePods, Generic[ObservationT]):
     ) -> Stamp:
         """Return the stamp, which identifies the inputs of a measurement. Reports do not mix different stamps.
 
-        The stamp has the stage's version, parameters and settings, and the hashes of its scripts and manifests.
+        The stamp has the hashes of the stage's scripts and manifests, the version of its code, and the command-line
+        options and settings from cases.toml that affect it.
         """
         names = [*self.scripts, *self.extra_scripts(experiment)]
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}

@@ -72,7 +72,10 @@ class PodUse:
     namespace: str = ""
     """The namespace in which the stage creates all pods, such as ``lab-quota``. If empty, each pod keeps its own."""
     override: Callable[[Experiment, str], Mapping[str, Any]] = lambda experiment, name: {}
-    """Returns the settings that the stage imposes on the named pod, such as ``{"scheduled": False}``."""
+    """Returns the settings of cases.toml that the stage overrides for the named pod.
+
+    For example, the quota stage returns ``{"scheduled": False}`` among others, because its pods must never start.
+    """
     needs_running_pods: bool = False
     """Whether the stage can measure only pods that are running, as the cpu stage does.
 
@@ -83,7 +86,10 @@ class PodUse:
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the pods that run without being measured, such as the busy pod that competes for CPU in the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
-    """Returns the names by which CLAIM.md refers to the measured pods. If None, CLAIM.md uses the pods' own names."""
+    """Returns the names by which CLAIM.md refers to the measured pods, such as ``a`` for the pod ``evict-a``.
+
+    Leave it unset if CLAIM.md uses the pods' own names.
+    """
     spell_pod: Callable[[Experiment, str, str], str | None] = lambda experiment, text, list_name: None
     """Returns the name that CLAIM.md must use for a pod in one of the stage's result lists.
 
@@ -94,9 +100,10 @@ class PodUse:
     read_pods: Callable[[Raw, Mapping[str, Any]], Collection[str] | None] = lambda raw, view: view.get("pods")
     """Returns the names of the pods in a stored measurement, as CLAIM.md spells them, or None if they are unknown."""
     read_containers: Callable[[Raw], Collection[str]] = lambda raw: ()
-    """Returns the containers in a stored measurement, named as CLAIM.md must name them in ``killed_containers``.
+    """Returns the names of all containers in a stored measurement, such as ``web/app`` for container app in pod web.
 
-    Examples are ``web/app``, and ``kube-system/dns/app`` for a pod outside the lab's namespace.
+    Outside the lab's namespace, a name starts with the namespace, as in ``kube-system/dns/app``. The result list
+    ``killed_containers`` uses the same names.
     """
     read_absences: Callable[[Raw, Any], Absences] = lambda raw, observation: {}
     """Returns the pods that did not run during each step of a stored measurement, with the reasons.

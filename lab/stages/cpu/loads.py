@@ -1,6 +1,6 @@
-"""Choose the cpu stage's measured pods and busy neighbour, and how many busy processes each of them runs.
+"""Choose the pods of the cpu stage, and the number of busy loops that each of them runs.
 
-The stage adds busy processes only to a pod for which the user has set none.
+The user can set that number for a pod with ``busy`` in cases.toml. Otherwise the stage uses a default.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ The key distinguishes a fixed ``busy = 2`` in cases.toml from the default, which
 class Demand:
     """How many busy processes the measured pod (``target``) and the competing pod (``neighbour``) must run.
 
-    A CPU measurement with fewer is invalid. The defaults apply to stored measurements that lack these numbers.
+    A CPU measurement is invalid if a pod runs fewer. The default values are those of old releases of the lab.
     """
 
     target: int = 1
@@ -39,8 +39,8 @@ class Demand:
     cgroup: str = "target-container"
     """The cgroup whose CPU usage is reported for the measured pod.
 
-    ``target-container`` is the pod's first container. ``target-pod``, the whole pod, is used if another container is
-    busy.
+    Normally this is ``target-container``, the pod's first container. If another container of the same pod also runs
+    busy loops, it is ``target-pod``, the whole pod.
     """
 
 
@@ -64,7 +64,10 @@ def count_written(experiment: Experiment, name: str) -> int:
 
 
 def choose_default(experiment: Experiment, name: str, cpus: int = NEIGHBOURS) -> int:
-    """Return a pod's default number of busy processes: 1 for a measured pod, ``max(2, cpus)`` for the competing pod."""
+    """Return a pod's default number of busy processes.
+
+    A measured pod gets one. The competing pod gets one for each of the node's ``cpus``, but at least two.
+    """
     return max(NEIGHBOURS, cpus) if name == select_neighbour(experiment) else 1
 
 

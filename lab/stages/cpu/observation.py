@@ -52,9 +52,9 @@ class Shares:
 
     @property
     def max_steal_difference(self) -> float | None:
-        """The stored limit on the difference between the pods' fractions of CPU steal time, such as 0.1.
+        """By how much CPU steal time may differ between the measurements of two pods before the verdicts get a warning.
 
-        It is None for results from before revision 7 of the lab's measuring method.
+        For example, 0.1 means ten percentage points. The value is None for old results, which did not store this limit.
         """
         limits = (window.usage.max_steal_difference for window in self.windows if window.usage)
         return next(limits, None)
@@ -195,7 +195,10 @@ def explain_missing(shares: Shares) -> str:
 
 
 def compute_ratio(shares: Shares) -> float | None:
-    """Return the last pod's median CPU usage divided by the first pod's, such as 0.095, or None if it is unknown."""
+    """Return the CPU usage of the last compared pod relative to the first, such as 0.095, or None if it is unknown.
+
+    The first pod in ``shares.compare`` is the baseline. Each pod's usage is the median of its repetitions.
+    """
     received = group_cores(shares)
     if not is_complete(shares):
         return None

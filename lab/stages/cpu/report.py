@@ -240,9 +240,9 @@ def _describe_invalid(shares: Shares) -> str:
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """Draw the chart of the cpu stage: a row per Kubernetes setup, with a point for each pod and repetition.
+    """Plot the CPU cores that each pod received, with a row per Kubernetes version and a point per repetition.
 
-    Dashed lines mark the CPU requests. The ratio of the last pod to the first is written on the right.
+    Dashed lines mark the CPU requests. The last pod's usage relative to the baseline pod is written on the right.
     """
     cells = [shares for _, shares in columns]
     names: list[str] = []

@@ -135,7 +135,7 @@ def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
 
 
 def validate(setup: Setup) -> None:
-    """Raise UsageError if a pod would be unschedulable, or could not stay busy."""
+    """Raise UsageError if a pod would be unschedulable, or a container would exit while its CPU usage is measured."""
     experiment = setup.experiment
     neighbour = select_neighbour(experiment)
     if neighbour in select_pods(experiment) or not select_pods(experiment):
@@ -204,8 +204,8 @@ def _run_windows(ctx: StageContext) -> None:
 def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) -> None:
     """Measure each pod in each repetition, and repeat invalid measurements.
 
-    Stop early if a pod runs out of tries, or if the run may wait no longer for a quiet machine. The pods cannot be
-    compared once a measurement is missing.
+    Stop early if a pod runs out of tries, or if a busy machine has delayed the run for too long. Continuing would be
+    pointless, because the pods cannot be compared once a measurement is missing.
     """
     pending = deque(turns)
     announced: set[Validity] = set()
@@ -243,10 +243,10 @@ def _measure_turns(ctx: StageContext, turns: list[Turn], neighbour: RunningPod) 
 
 
 def _find_uneven(turns: list[Turn], tries: int) -> Turn | None:
-    """Choose a measurement to repeat when CPU steal time was uneven, so that one pod suffered more than another.
+    """Choose a measurement to repeat if one pod was measured under clearly more CPU steal time than another.
 
-    Each of ``turns`` is one pod in one repetition, and must already have a valid measurement. Return None if the pods'
-    steal times are similar, or no tries are left.
+    Every one of ``turns`` must already have a valid measurement. Return None if the steal times are similar, or if no
+    tries are left.
     """
     pods = {turn.pod for turn in turns}
     medians = {pod: statistics.median(turn.steal for turn in turns if turn.pod == pod) for pod in pods}
@@ -325,10 +325,10 @@ def _count_cpus(ctx: StageContext) -> int:
 
 
 def _wait_for_load(ctx: StageContext, name: str, pod: RunningPod) -> None:
-    """Wait until all busy processes of a pod are running. Return at once if the pod has only the stage's default load.
+    """Wait until all busy processes of a pod are running, because a measurement ignores processes that start later.
 
-    A CPU measurement watches only the processes that exist when it starts. A pod that first fills memory starts its
-    busy processes late.
+    They start late if the user has told the pod to allocate memory first. A pod with only the stage's default load
+    needs no wait.
     """
     cpus = _count_cpus(ctx)
     if loads.is_default(ctx.experiment, name, cpus):

@@ -16,21 +16,24 @@ from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
 UNEVEN_SHARE = 0.1
-"""The assumed relative error of a pod's CPU steal time, which the lab can measure only for the whole node.
+"""The lab measures CPU steal time only for the whole node. It assumes that a pod's may deviate by this fraction.
 
 For example, if the node has 20 % steal time, a pod is assumed to have 18 % to 22 %.
 """
 LEAST_MARGIN = 0.002
-"""The minimum relative margin of error for a pod's estimated CPU usage. It covers rounding in the kernel's counters."""
+"""When the lab corrects a pod's CPU usage for steal time, it assumes an error of at least this fraction.
+
+That covers rounding in the kernel's counters.
+"""
 NOTABLE_STEAL = 0.05
 """Reports mention CPU steal time beside the pods' CPU usage if it reaches this fraction."""
 
 
 def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
-    """Return several estimates of what the cpu stage would have measured without CPU steal time.
+    """Describe how CPU steal time may have changed the results of the cpu stage.
 
-    The claims in CLAIM.md are checked against each estimate. Return None if there was no steal time, or if a pod lacks
-    a valid measurement.
+    The returned object has a range of estimates for the pods' CPU usage without steal time, and CLAIM.md is checked
+    against each. Return None if there was no steal time, or if a pod lacks a valid measurement.
     """
     steal = group_steal(shares)
     if not is_complete(shares) or not any(map(any, steal.values())):

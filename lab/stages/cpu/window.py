@@ -30,16 +30,17 @@ MIN_BUSY = 0.95
 The limit applies only if the neighbour pod is able to keep all CPUs busy.
 """
 MIN_RUNNING = 0.95
-"""In a valid CPU measurement, at least this fraction of the samples show all of a pod's busy processes runnable."""
+"""A pod's busy processes must all be runnable for at least this fraction of a CPU measurement, or it is invalid."""
 MAX_STEAL = 0.1
-"""The default limit on the fraction of CPU steal time in a valid measurement. Newer results store their own limit.
+"""The limit on the fraction of CPU steal time in a valid measurement, for old results that did not store their limit.
 
-Under KVM, steal time includes the time that the node waits for the lab's own control plane.
+New measurements add an allowance for other programs. Under KVM, steal time includes the time that the node waits for
+the lab's own control plane.
 """
 MAX_STEAL_DIFFERENCE = 0.1
-"""If the pods' fractions of CPU steal time differ by more than this, the verdicts of the cpu stage get a warning.
+"""The verdicts of the cpu stage get a warning if one pod was measured under this much more CPU steal time than another.
 
-Each new result stores this limit with its output.
+0.1 means ten percentage points. Each new result stores this limit with its output.
 """
 MAX_OUTSIDE_PODS = 0.5
 """The most cores that a remote node may use outside its pods during a valid CPU measurement."""
@@ -54,12 +55,12 @@ MAX_GAP = 2.0
 LIMITS = ("max_outside_pods", "max_other_cores")
 """The JSON keys under which a CPU measurement stores how much background load it may have and still be valid."""
 GIVEN_UP = "given_up_at_other_cores"
-"""The JSON key that marks a stored CPU measurement as ended early because this machine was busy.
+"""The JSON key that marks a stored CPU measurement as aborted because other programs kept the host busy.
 
-Its value is the number of cores that other programs used.
+Its value is the number of cores that those programs used.
 """
 STEAL_DIFFERENCE = "max_steal_difference"
-"""The JSON key under which a CPU measurement stores by how much the steal time of two pods may differ."""
+"""The JSON key under which a CPU measurement stores the limit on unequal CPU steal time between two measured pods."""
 DEMAND = "demand"
 """The JSON key under which a CPU measurement stores how many busy processes each pod should run.
 
@@ -172,10 +173,10 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
 
 
 def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> float:
-    """Return the seconds to add to the node's clock to get this machine's time.
+    """Return the seconds to add to the node's clock to get the time of the machine that runs the lab.
 
-    The node wrote its ``entries`` between this machine's first and last ``snapshots``. The estimate is the smallest
-    shift that puts the timestamps of all entries inside that interval.
+    ``entries`` are samples with the node's timestamps. ``snapshots`` are samples with the machine's timestamps, and
+    start earlier and end later. The estimate is the smallest shift that puts all entries inside that interval.
     """
     min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
     max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]

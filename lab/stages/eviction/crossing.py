@@ -1,4 +1,4 @@
-"""Choose how far to lower MemAvailable so that the kubelet sees memory pressure, and detect when it saw none.
+"""Choose how far to lower MemAvailable to trigger evictions, and detect afterwards if that was not far enough.
 
 The lab fills the node's memory until the kernel's MemAvailable falls to a target. The kubelet, however, evicts pods
 according to its own figure, ``memory.available``. The two are computed differently, and either can be the higher one.
@@ -17,10 +17,10 @@ from lab.observe.lines import Record, filter_by_kind
 from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 
 SAFE_MIB = LEAST_MIB // 2
-"""The lowest MemAvailable that the lab aims at when it fills the node's memory.
+"""The lowest MemAvailable (90 MiB) that the lab aims at when it fills the node's memory.
 
-Below this level, the kernel reclaims the code pages of running programs, and the kubelet's ``memory.available`` hardly
-falls. At 60 MiB, the kubelet of an emulated node stopped answering.
+Going lower is useless and dangerous. The kernel then drops the code pages of running programs, which brings the kubelet
+hardly any closer to its eviction threshold. At 60 MiB, the kubelet of an emulated node stopped answering.
 """
 ROOMY_MIB = 200
 """A comfortable level of MemAvailable under memory pressure, which is used only for advice.
@@ -30,12 +30,16 @@ If the user's eviction threshold is dangerously low, the error message suggests 
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""The minimum safety margin for the gap between the kubelet's ``memory.available`` and the kernel's MemAvailable.
+"""The least that the gap between the kubelet's ``memory.available`` and the kernel's MemAvailable is expected to grow.
 
-That gap grows while the lab fills the node's memory. The margin was measured on Debian's kernel.
+The gap grows while the lab fills the node's memory, so the lab aims that much lower. The growth was measured on
+Debian's kernel.
 """
 LAST_SAMPLES = 30
-"""How many of hog.py's last memory samples are evaluated. At one per second, they cover three eviction rounds."""
+"""The lab uses this many final samples of a node's available memory to judge whether the pressure was strong enough.
+
+At one sample per second, they cover three passes of the kubelet's eviction loop.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,10 +102,10 @@ def find_miss(hog: Sequence[Record], config: Mapping[str, Any]) -> Available | N
 
 
 def read_held(hog: Sequence[Record], config: Mapping[str, Any]) -> tuple[Available, int] | None:
-    """Return the node's available memory at the end of the memory pressure, and the eviction threshold in MiB.
+    """Return the node's available memory in the last seconds of memory pressure, and the eviction threshold in MiB.
 
-    The available memory has two figures: the kubelet's ``memory.available`` and the kernel's MemAvailable. Each is the
-    median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if no sample has both.
+    The available memory is given both as the kubelet's ``memory.available`` and as the kernel's MemAvailable. Each is
+    the median of the last samples in ``hog``, the output of node-scripts/hog.py. Return None if no sample has both.
     """
     samples = [sample for sample in filter_by_kind(hog, "sample")[-LAST_SAMPLES:] if _has_figures(sample)]
     if not samples:

@@ -49,10 +49,10 @@ class Headroom:
 def wait_for_sample(
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
-    """Wait for a usable sample of the node's memory in the kubelet's stats summary.
+    """Read the node's memory from the kubelet's stats summary, and read it again if the figures look bad.
 
-    The first sample can be outdated. If ``is_enough`` rejects its figures, wait for the next sample and accept that one
-    unchecked. Raise WaitTimeout if none arrives.
+    The first sample can be outdated. So if ``is_enough`` is false for it, wait for the next sample and return that one
+    in any case. Raise WaitTimeout if none arrives.
 
     Return the figures that ``read`` extracts from the sample, and the text of the summary.
     """

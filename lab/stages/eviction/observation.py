@@ -52,14 +52,18 @@ class Evictions:
 
     @property
     def rankings(self) -> list[tuple[str, ...]] | None:
-        """The kubelet's first eviction ranking of the pods in each repetition. None if any ranking is missing."""
+        """For each repetition, the order in which the kubelet ranked the pods when the memory pressure began.
+
+        The value is None if the ranking is missing for any repetition.
+        """
         return require_all([entry.first_ranking for entry in self.repetitions])
 
     @property
     def models(self) -> list[str] | None:
-        """The ranking rules that fit the eviction order of every repetition, such as ``["kubelet_source"]``.
+        """The hypotheses on how the kubelet ranks pods, such as "by QoS class", that fit every repetition's results.
 
-        The candidates are in ``lab.rules.ranking.MODELS``. The value is None if the answer is unknown.
+        Their names, such as ``class_tiers``, come from ``lab.rules.ranking.MODELS``. None means that the answer is
+        unknown.
         """
         fitting = require_all([entry.models for entry in self.repetitions])
         if fitting is None or not self.is_valid:
@@ -93,8 +97,8 @@ def parse(raw: Raw) -> Evictions:
 def explain_missing(evictions: Evictions) -> str:
     """Return why some results of the eviction stage are unknown, or an empty string if there is no known reason.
 
-    The reason is the first problem of any repetition. Without a problem, the reason may be that the pods were too
-    similar to show how the kubelet ranks them.
+    The reason is the first error that was recorded, such as an incomplete kubelet log. If there was no error, the
+    reason may be that the pods were too similar to show how the kubelet ranks them.
     """
     for entry in evictions.repetitions:
         if entry.problems:

@@ -25,7 +25,7 @@ from lab.rules.ranking import RankedPod
 from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
-"""How far MemAvailable may stray from the planned level during the memory pressure, in a valid repetition.
+"""The lab holds the node's MemAvailable at a fixed level. A repetition is invalid if it misses that by more than this.
 
 The lab checks the median of the samples after the first eviction.
 """
@@ -118,12 +118,12 @@ class Evicted:
 class Repetition:
     """The results of one repetition of the eviction stage. Unknown values are None, and ``problems`` says why.
 
-    ``spared`` lists the pods that the kubelet refused to evict, and ``order`` is the eviction order of the other pods.
-    Both use short names, such as ``a`` for ``evict-a``.
-
-    ``models`` names the ranking rules that fit the order, such as ``class_tiers`` (by QoS class). If the order cannot
-    identify a rule, ``undecided`` says why. ``held`` is whether the lab kept MemAvailable at its target, and
-    ``held_mib`` is the median MemAvailable.
+    * ``order``: the evicted pods in order, by short names such as ``a`` for ``evict-a``
+    * ``spared``: the pods that the kubelet refused to evict
+    * ``models``: the hypotheses on the kubelet's ranking that fit the order, such as ``class_tiers`` (by QoS class)
+    * ``undecided``: why the order cannot test those hypotheses, if it cannot
+    * ``held``: whether the lab managed to hold MemAvailable at the level that it aimed at
+    * ``held_mib``: the median MemAvailable
     """
 
     repetition: int
@@ -335,10 +335,10 @@ def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> t
 def _explain_drift(
     hog: Sequence[Record], events: Sequence[EvictionEvent], names: Mapping[str, str], pods: Sequence[RankedPod]
 ) -> str:
-    """Return a clause about a pod whose working set changed before its eviction, or an empty string if none changed.
+    """Return a message if a pod's working set changed between the start of the pressure and the pod's eviction.
 
-    A container restart or a loss of page cache can cause such a change. The predicted eviction orders then do not
-    apply, because they assume the earlier size.
+    A container restart or a loss of page cache can cause such a change. The lab then cannot predict the eviction order.
+    Return an empty string if no working set changed.
     """
     waiting = {pod.name: pod.usage_bytes for pod in pods}
     samples = filter_by_kind(hog, "sample")
@@ -410,9 +410,9 @@ def _find_available(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> 
 
 
 def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
-    """Return the number of OOM kills during the memory pressure, or None if a source does not cover the whole period.
+    """Return the number of OOM kills during the memory pressure, from vmstat, memory.events and the kernel log.
 
-    The sources are vmstat, memory.events and the kernel log. The highest count is used.
+    The highest of the three counts is used. Return None if any of them does not cover the whole period.
     """
     lines = [line for line in kernel_log.splitlines() if KERNEL_OOM.search(line)]
     problems += [f"kernel log: {line.strip()}" for line in lines[:3]]
@@ -497,9 +497,9 @@ def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str
 def _judge_critical_pods(
     rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
 ) -> bool | None:
-    """Return whether the kubelet always ranked critical pods last for eviction, or None if its rankings cannot show it.
+    """Return whether the kubelet always ranked the system's critical pods last for eviction; None if unknown.
 
-    Critical pods that the user defined are left out of the check.
+    The user's own pods do not count as system pods here, even if they have a critical priority.
     """
     ignored = critical.intersection(names)
     remaining = []

@@ -138,9 +138,9 @@ def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold
 
 
 def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
-    """Raise UsageError if a claim in CLAIM.md reads ``models``, but these pods cannot distinguish the ranking rules.
+    """Raise UsageError if CLAIM.md tests how the kubelet ranks pods, but the stage's pods are unsuitable for that test.
 
-    ``models`` lists the rules that fit the eviction order, such as ``class_tiers`` (by QoS class).
+    The pods are unsuitable if, for example, ranking by QoS class and ranking by memory usage would give the same order.
     """
     if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
         return
@@ -290,8 +290,8 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def params(options: Options) -> dict[str, Any]:
     """Return the stage's parameters, such as the number of repetitions and the memory to leave available.
 
-    The key ``threshold`` only records the lab's default eviction threshold. If the user overrides that default, the new
-    value is stored with the kubelet settings instead.
+    The key ``threshold`` always has the lab's default eviction threshold, even if the user overrides it. An override is
+    stored separately, with the kubelet settings.
     """
     return {
         "threshold": EVICTION_THRESHOLD,

@@ -71,7 +71,7 @@ def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
     """Return the eviction threshold that the stage aims to cross: ``evictionHard`` or ``evictionSoft``.
 
     This is normally the higher of the two in ``config``, the kubelet configuration. If the soft threshold has a long
-    grace period, the stage prefers the hard threshold, provided that it can be crossed safely.
+    grace period, the stage prefers the hard threshold, unless that is so low that the OOM killer could act first.
     """
     hard = Threshold(setting="evictionHard", mib=_read_mib(config, "evictionHard", capacity_mib))
     soft_mib = _read_mib(config, "evictionSoft", capacity_mib)

@@ -83,10 +83,11 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the target namespaces of the objects that a stage must move or copy out of a ``kube-*`` namespace.
+    """Return a mapping from Kubernetes objects to the namespaces in which a stage must create them instead.
 
-    For example, the lab runs a pod of ``kube-system`` in ``lab``, so the pod's LimitRange and ConfigMap have to follow
-    it. The result also has the objects that must not be created at all, which map to ``()``.
+    The lab runs the pods of ``kube-system`` in an ordinary namespace. Their LimitRanges and quotas move with them, and
+    their ConfigMaps and similar objects are copied. A policy that applies to none of the stage's pods maps to ``()``,
+    and is not created.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
@@ -122,11 +123,10 @@ def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Expe
 
 
 def format_moves(case: str, moves: Moves) -> str:
-    """Return a YAML comment that says to which namespaces a stage moves the Kubernetes objects of one manifest.
+    """Return a YAML comment, such as ``# LimitRange: lab``, for each object that the lab creates in another namespace.
 
-    For example, ``# LimitRange: lab`` means that the LimitRange moves to the namespace ``lab``. The comment is hashed
-    with the manifest, so that reports do not mix results from before and after a change of namespace. ``case`` is the
-    manifest's name in the experiment.
+    The comment is hashed with the manifest, so that reports do not mix results from before and after a change of
+    namespace. ``case`` is the manifest's name in the experiment.
     """
     lines = []
     for obj, namespaces in moves.items():
@@ -234,7 +234,9 @@ def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[ResidentPod
 def validate(stage: StagePods, experiment: Experiment) -> None:
     """Raise UsageError if running a stage's pods in one namespace would change which objects apply to a pod.
 
-    For example, a LimitRange from ``shop`` or a ConfigMap from kube-system would also reach a pod from ``blog``.
+    For example, the user has a LimitRange in the namespace ``shop`` and a pod in the namespace ``blog``. In a shared
+    namespace, that pod would get the LimitRange's defaults. Similarly, a pod could mount a ConfigMap of kube-system
+    that it could not mount in a real cluster.
     """
     if conflict := explain_conflict(stage, experiment):
         raise UsageError(conflict)
@@ -251,11 +253,10 @@ def validate(stage: StagePods, experiment: Experiment) -> None:
 
 
 def list_substitutions(stage: StagePods, experiment: Experiment) -> Substitutions:
-    """Return, for each pod, the reasons why LimitRanges and quotas may treat it differently in the user's cluster.
+    """Return, for each pod, why LimitRanges and quotas may treat it differently in the lab than in production.
 
-    For example, the lab runs only one replica of the Deployment ``web``. The pod ``db``, which is created next,
-    therefore finds more room in the quota than it would in production. The entry for ``db`` names ``web`` as the
-    reason.
+    For example, the Deployment ``web`` has three replicas, but the lab runs only one. The pod ``db``, which is created
+    next, therefore finds more room in the quota. The entry for ``db`` names ``web`` as the reason.
     """
     policies = list_policies(stage, experiment)
     if not policies:

@@ -20,7 +20,10 @@ _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
-    """A ResourceQuota after the lab has submitted all replicas. ``used`` covers only pods and their PVCs."""
+    """A ResourceQuota after the lab has created every replica of the user's workloads.
+
+    ``used`` covers only pods and their PVCs.
+    """
 
     name: str
     hard: dict[str, str]
@@ -58,7 +61,7 @@ class RolloutResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaNamespace:
-    """A namespace with ResourceQuotas, the pods submitted to it, and whether each Deployment's rollout fits."""
+    """What `lab try` found in one namespace: its pods, its ResourceQuotas, and the outcome of each rollout."""
 
     pods: list[str]
     quotas: list[Quota]

@@ -138,8 +138,8 @@ def _read_edited(record: JSON) -> EditedPod | None:
 def format_static_pod(pod: Substituted) -> str:
     """Return the JSON that records a static pod's spec before and after the lab's changes.
 
-    For other pods, both specs are stored with the pod's dry run. A static pod has no dry run, because it does not pass
-    through admission.
+    For other pods, the saved responses to their dry runs contain both specs. A static pod has no dry run, because it
+    does not pass through admission.
     """
     record = {
         "pod": pod.pod["metadata"]["name"],
@@ -195,7 +195,10 @@ def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
 
 
 def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
-    """Group the sentences about the lab's changes to pods under titles such as ``Substituted in web, db:``."""
+    """Group the descriptions of the lab's changes by the pods that they apply to.
+
+    For example, a change that the lab made to both ``web`` and ``db`` goes under the key ``Substituted in web, db:``.
+    """
     pods_by_line: dict[str, list[str]] = {}
     for name, lines in by_pod.items():
         for line in lines:

@@ -41,8 +41,8 @@ def _is_counted(quota: JSON) -> bool:
 def wait_for_policies(ctx: StageContext) -> None:
     """Wait until the API server enforces the ValidatingAdmissionPolicies. No status field reports when it does.
 
-    The API server loads all policies at once. So this function adds a temporary policy that warns about PodTemplates,
-    and submits a PodTemplate as a dry run until the warning appears.
+    This function adds a temporary policy that warns about PodTemplates, and submits a PodTemplate as a dry run until
+    the warning appears. The API server loads all policies together, so the earlier ones are then in force too.
     """
     items = []
     for kind, spec in _PROBE_POLICY.items():

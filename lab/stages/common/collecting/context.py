@@ -92,13 +92,14 @@ class RunningPod:
 
 
 class SubstitutionError(NodeError):
-    """Raised if the lab's changes to a pod, such as its busybox image, cannot give a pod equivalent to the original."""
+    """Raised if the lab's changes to a pod, such as its busybox image, would make the measurement misleading."""
 
 
 class PodGate:
     """The hooks that check pods before a stage creates them. This base class lets every pod through.
 
-    ``AdmissionGate`` in ``lab.preparation`` overrides the hooks to submit the user's original pods to the API server.
+    The lab changes a pod before running it, for example by replacing its image. A subclass in ``lab.preparation``
+    therefore first asks the API server whether it would admit the unchanged pod.
     """
 
     @contextmanager
@@ -113,7 +114,8 @@ class PodGate:
     def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
         """Return the API server's response if it rejects the pod as the user wrote it, and otherwise None.
 
-        This base class always returns None. A subclass may raise SubstitutionError.
+        This base class always returns None. A subclass raises SubstitutionError if the lab's own changes to the pod
+        would make the measurement misleading.
         """
         return None
 
@@ -138,7 +140,7 @@ class StageContext:
     progress: Callable[[str], None]
     status: Callable[[str, float], None] = lambda text, done: None
     logs_causes: bool = True
-    """Whether the reason why a pod does not start is logged at once. Otherwise the run's report gives the reason."""
+    """Whether to log immediately why a pod does not start. Otherwise the run's report gives the reason."""
     load: LoadLog = field(default_factory=LoadLog)
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
     problems: list[str] = field(default_factory=list)
@@ -265,7 +267,7 @@ class StageContext:
         return REJECTED + format_rejection(rejection.stderr)
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
-        """Return whether an existing pod must be recreated, because its first container lacks the wanted command."""
+        """Return whether an existing pod must be recreated, because this stage needs it to run another command."""
         if self.experiment.cases[name].namespace != NAMESPACE:
             return False
         wanted = self.experiment.render_spec(name, **changes)
@@ -331,8 +333,8 @@ class StageContext:
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create the named pod without waiting for it to start, and return the API server's response.
 
-        The pod is first checked as the user wrote it, without the lab's changes. If the API server rejects that form,
-        return the rejection and create nothing.
+        The pod is first checked as the user wrote it, for example with its real image. If the API server rejects that
+        form, return the rejection and create nothing.
         """
         if rejection := self.gate.admit(self, name, changes):
             return rejection

@@ -18,7 +18,7 @@ from lab.kubernetes.kubelet import pressure
 
 
 def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[None]:
-    """Return a context manager that keeps the page cache of other programs from causing memory pressure.
+    """Return a context manager that keeps the page cache of other programs on the node from causing evictions.
 
     It does nothing on a local node, or if the experiment's pods write to disk themselves.
     """

@@ -1,7 +1,7 @@
 """Collect what containers see from inside: Downward API variables, memory volumes and the outcome of file writes.
 
-node-scripts/pod_inside.py reads these values. The script runs, and counts as an input of the measurement, only if a pod
-has such values.
+node-scripts/pod_inside.py reads these values. It runs only if a pod has such values, and only then is its hash stored
+with the result.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ SCRIPT = "pod_inside.py"
 
 
 def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ...]:
-    """Return ``("pod_inside.py",)`` if one of the pods has values to read from inside a container, or else ``()``."""
+    """Return ``("pod_inside.py",)`` if the lab must look inside a container of these pods, or else ``()``.
+
+    It must do so to read Downward API variables, memory-backed emptyDir volumes or the outcome of file writes.
+    """
     for name in pods:
         if inside.has_values(experiment.render_spec(name)):
             return (SCRIPT,)

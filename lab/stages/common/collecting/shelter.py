@@ -19,10 +19,11 @@ from lab.stages.common.collecting.context import StageContext
 
 @contextmanager
 def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
-    """Yield a StageContext that shelters the stage's helper pods from the user's policies, where necessary.
+    """Yield a StageContext that keeps the user's LimitRanges, quotas and policies away from the lab's own pods.
 
-    The context creates the helper pods in kube-system, and they are deleted after the ``with`` block. If the stage
-    applies no namespaced object and no admission policy, no shelter is needed, and ``ctx`` is yielded unchanged.
+    An example of such a pod is the busy neighbour in the cpu stage. The context creates these pods in kube-system, and
+    deletes them after the ``with`` block. If the stage applies no namespaced object and no admission policy, ``ctx`` is
+    yielded unchanged.
     """
     experiment = ctx.experiment
     kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}

@@ -62,9 +62,9 @@ class Stuck:
 
     @property
     def is_timeout(self) -> bool:
-        """Whether the pod is stuck on a timeout, after which the kubelet will try again.
+        """Whether the kubelet's message reports a timeout, after which the kubelet will try again.
 
-        The output of a failed probe does not count, because it can contain any text.
+        The message of a failed probe is not searched for a timeout, because a probe can print any text.
         """
         return self.cause not in (StuckCause.PROBE, StuckCause.POD_FAILED) and is_timeout(self.message)
 

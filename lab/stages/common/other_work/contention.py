@@ -1,4 +1,4 @@
-"""Vary the order of the pods and check the load on the lab's machine, so that CPU measurements are fair."""
+"""Keep CPU measurements fair: check the load on the lab's machine, and vary the order in which pods are measured."""
 
 from __future__ import annotations
 
@@ -33,9 +33,10 @@ On a node with more CPUs than this, the neighbour by default runs one process pe
 class MachineLoad:
     """The CPU usage on the machine that runs the lab during one period of measurement, in cores.
 
-    ``control_plane_cores`` has the usage of each control plane process, or None for a process that exited.
-    ``other_cores`` is the usage of unrelated programs, or None if the node is remote. ``stolen_cores`` is CPU steal
-    time. ``free_cores`` is the machine's number of CPUs minus the node's.
+    * ``control_plane_cores``: the usage of each control plane process, or None for a process that exited
+    * ``other_cores``: the usage of unrelated programs, or None if the node is remote
+    * ``stolen_cores``: CPU steal time
+    * ``free_cores``: not a usage, but how many more CPUs the machine has than the node
     """
 
     seconds: float

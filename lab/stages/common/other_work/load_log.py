@@ -112,7 +112,10 @@ class LoadLog:
         return waits.find(max(min(times), now_s - RECENT_S), now_s)
 
     def add_up_recent(self, seconds: float) -> SchedulerTimes:
-        """Return how long a local node ran on a CPU, and how long it waited for one, in about the last ``seconds``."""
+        """Return how long a local node's virtual machine ran on a host CPU, and how long it waited for one.
+
+        The times cover about the last ``seconds``.
+        """
         with self._lock:
             since_s = self.snapshots[-1]["wall"] - seconds
             records = [record for record in self._records if record["kind"] != "node"]

@@ -18,7 +18,9 @@ POLL_S = 1.0
 
 
 class WaitBudget:
-    """The time that a run may still spend on waiting and on measuring again because other programs use too much CPU.
+    """The time that a run may still lose to other programs that keep this machine busy.
+
+    The run loses time by waiting for those programs to finish, and by repeating measurements that they have disturbed.
 
     With ``is_shared``, forked processes use one budget. If several processes wait at once, that time counts only once.
     """

@@ -64,10 +64,10 @@ NONE = "none"
 
 @dataclass(frozen=True, slots=True)
 class Each:
-    """Describes a collection that a claim in CLAIM.md can read, such as ``pods`` in ``pods['web']``.
+    """Describes a collection, such as ``pods`` in ``pods['web'].peak_mib``, so that `lab plan` can check CLAIM.md.
 
-    ``item`` describes the attributes of each member. ``kind`` says what the keys name, such as ``pod``; it is empty if
-    the collection is a list. ``names`` are the valid keys, or None if any key is valid.
+    In this example, ``kind`` is "pod", ``names`` has the experiment's pod names, and ``item`` has the attributes of a
+    pod, such as ``peak_mib``. A list has no ``kind``. If ``names`` is None, any name is accepted.
     """
 
     item: Shape
@@ -88,14 +88,15 @@ class Choices:
 
 @dataclass(frozen=True, slots=True)
 class PodNames:
-    """Describes a measured list of pod names, such as the list of evicted pods, so that typos in CLAIM.md are found.
+    """Marks a result as a list of pod names, such as the list of evicted pods.
 
+    `lab plan` then reports an error if CLAIM.md looks for a pod in that list that the experiment does not have.
     ``depth`` is 1 for a list of names, and 2 for a list of such lists.
     """
 
     depth: int = 1
     has_containers: bool = False
-    """Whether the measured list has containers, such as ``web/proxy``, instead of pods, such as ``web``."""
+    """True if this list of results names containers, such as ``web/proxy``, instead of pods, such as ``web``."""
 
 
 class RecordShape(dict[str, "Shape"]):
@@ -140,7 +141,7 @@ SETTING = Rule(is_setting=True)
 RESPONSE = Rule(is_setting=True, is_response=True)
 SAMPLED = Rule(is_sampled=True)
 NOT_COMPARED = Rule(is_compared=False)
-"""Makes `lab diff` skip a value, for example because it always differs, is not measured, or summarises other values."""
+"""Makes `lab diff` skip a value, for example one that differs in every run or that only summarises other values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -178,7 +179,7 @@ class Value:
 
     @property
     def quantity_in_step(self) -> str:
-        """The name of the value, such as ``container app cpu.weight``, without a prefix that says when it was read."""
+        """The value's name without its step: ``container app cpu.weight`` for ``start: container app cpu.weight``."""
         return _join_words(self.owner, self.label)
 
 
@@ -207,10 +208,10 @@ class Declaration(ABC, Generic[T]):
 
     @abstractmethod
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, such as a pod, to the dictionaries that expressions in CLAIM.md read.
+        """Add the measured values of ``item``, such as a pod, to the data against which CLAIM.md is checked.
 
-        An expression can read a value from either dictionary by name. The only difference is that
-        ``pods['web'] == pods['db']`` compares the values in ``listed``, and ignores those in ``extras``.
+        Each pod has two dictionaries of values, and CLAIM.md can read both by name. Values go into ``extras`` instead
+        of ``listed`` if a comparison of whole pods, such as ``pods['web'] == pods['db']``, should ignore them.
         """
 
     @abstractmethod
@@ -273,10 +274,10 @@ class Record(Generic[T]):
         return sorted(values, key=lambda value: value.table_order)
 
     def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
-        """Return a copy that declares only the fields that ``is_wanted`` accepts. The copy is quicker to evaluate.
+        """Return a copy of this record with only the fields that ``is_wanted`` accepts, so that fewer values are read.
 
-        Fields whose names vary by experiment, such as cgroup files that the user lists, are kept only with
-        ``with_keyed``.
+        Fields whose names vary by experiment, such as cgroup files that the user lists, are not passed to
+        ``is_wanted``. They are all kept if ``with_keyed`` is true.
         """
 
         def reduce(declaration: Any) -> Any:
@@ -331,8 +332,8 @@ class Field(Declaration[T]):
     quantity: str | Callable[[T], str] | None = None
     """The name of the value in reports, such as ``cpu.weight``. The default is ``name``.
 
-    If this is a string, reports put the container or volume in front, as in ``container app cpu.weight``. If it is a
-    function, it returns the complete name.
+    For a value of the container ``app``, reports turn that string into "container app cpu.weight". To control the whole
+    name, pass a function instead of a string.
     """
     unit: str = ""
     rule: Rule = EXACT
@@ -348,7 +349,7 @@ class Field(Declaration[T]):
     """The position of the value in the stage's table of pod values, lowest first. With 0, the table omits it."""
     shape: Callable[[Keys], Shape] = lambda keys: None
     view: Callable[[T], Any] | None = None
-    """An optional function that gives expressions in CLAIM.md another form of the value than reports get.
+    """An optional function that reads the value for checking CLAIM.md. Reports still use the function ``read``.
 
     For example, it can mark a container's log as truncated, so that a prediction about the lost lines is UNKNOWN.
     """
@@ -606,9 +607,10 @@ def locate_repeated_pod(place: Place, key: tuple[int, str], item: object) -> Pla
 
 
 def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
-    """Return a function for ``Record.locate`` that puts a title, made from ``template``, before each value's name.
+    """Return a function that makes reports put a title, made from ``template``, before the name of each value.
 
-    With the template ``volume {}``, the ``size_mib`` of the volume ``cache`` is called ``volume cache size_mib``.
+    With the template ``volume {}``, the ``size_mib`` of the volume ``cache`` is called ``volume cache size_mib``. Pass
+    the function to a :class:`Record` as ``locate``.
     """
     return lambda place, key, item: replace(place, title=template.format(key))
 

@@ -1,4 +1,4 @@
-"""The tables in which a stage lays out its values for all reports."""
+"""The classes with which a stage describes its result tables, for the terminal, Markdown and HTML alike."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Literal
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
 Columns = Sequence[tuple[str, Any]]
-"""The data of a chart: a pair ``(label, parsed results)`` for each Kubernetes version or feature gate setting."""
+"""The data for a stage's plot: a pair ``(label, parsed results)`` for each Kubernetes version that is plotted."""
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
@@ -27,7 +27,7 @@ of the terminal output and the plots.
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 _UNIT = re.compile(r"(?<=\d) (CPU|MiB|cores)$")
-"""Matches the unit in a text such as ``0.5 CPU``, so that the text can be compared with a published number."""
+"""Matches the unit in a text such as ``0.5 CPU``. It is removed before a comparison with the article's numbers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,8 +70,8 @@ class Entry:
     * ``column``: the heading of its column, such as "Received"; empty if each row has only one value per version
     * ``is_default``: the value is uninteresting, such as a ``memory.min`` of 0; rows and columns with only such values
       are omitted
-    * ``subject``: the key for looking the value up in the article about the bug
-    * ``published``: the numbers that the report found in that article
+    * ``subject``: the key of this value in ``published.toml``, which has the article's numbers
+    * ``published``: the numbers under that key
     """
 
     row: tuple[str, ...]
