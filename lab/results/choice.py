@@ -91,11 +91,11 @@ def choose(cells: Sequence[Sequence[Candidate[Stored]]]) -> tuple[list[Candidate
 def list_samples(ranked: Sequence[Candidate[Stored]]) -> list[Candidate[Stored]]:
     """Return the user's newest measurement for each combination of ``--reps`` and ``--order`` that the user has run.
 
-    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. Measurements of outdated
-    manifests are ignored. If all are outdated, the most recently measured manifests count as the current ones.
-
     For example, the user ran ``--reps 3`` on Monday and Tuesday, and ``--reps 1`` on Wednesday. The result has the
     measurements from Tuesday and Wednesday.
+
+    ``ranked`` has the measurements of one stage and Kubernetes version, newest first. The result covers only one
+    version of the manifests: the current one if it has been measured, and otherwise the one that was measured last.
     """
     fitting = (candidate for candidate in ranked if not candidate.attempt.is_reference and not candidate.changes)
     return _list_with_same_files(next(fitting, ranked[0]), ranked)

@@ -34,16 +34,17 @@ NOT_RECORDED = "not recorded"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Contrast:
-    """The texts that a report prints to say why two measurements may differ for reasons other than Kubernetes.
+    """The possible causes, other than Kubernetes, of a difference between two measurements.
 
-    A text names either a difference, such as ``containerd (2.1.9 / 2.2.0)``, or a disturbance, such as CPU steal time.
+    Each cause is a short text for a report. It names either a difference, such as ``containerd (2.1.9 / 2.2.0)``, or a
+    disturbance, such as CPU steal time.
     """
 
     inputs: tuple[str, ...] = ()
     environment: tuple[str, ...] = ()
     release: tuple[str, ...] = ()
     circumstances: tuple[str, ...] = ()
-    """The minor differences, such as ``containerd (2.1.9 / 2.2.0)``. Despite these, measurements may share a table."""
+    """The differences that do not prevent two measurements from sharing a table, like their versions of containerd."""
     disturbances: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     """The warnings on the verdicts of the claims in CLAIM.md, each as ``claim ID on VERSION: warning``."""
@@ -95,11 +96,7 @@ def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -
 
 
 def combine(contrasts: Iterable[Contrast]) -> Contrast:
-    """Merge several sets of caveats for a report into one, without duplicates.
-
-    A caveat is a text about a disturbance or about a difference between two nodes, such as
-    ``containerd (2.1.9 / 2.2.0)``.
-    """
+    """Merge several Contrast objects, which each list the caveats of a comparison. Keep each caveat only once."""
     texts: dict[str, list[str]] = {field.name: [] for field in fields(Contrast)}
     for part in contrasts:
         for name, collected in texts.items():
@@ -110,7 +107,7 @@ def combine(contrasts: Iterable[Contrast]) -> Contrast:
 def list_doubts(attempt: Reading) -> Contrast:
     """Return the reasons to doubt one stored measurement: disturbances, such as CPU steal time, and warnings.
 
-    The reasons are in the fields ``disturbances`` and ``warnings`` of the result. Its other fields are empty.
+    They are returned as a Contrast so that the caller can merge them with the differences between two measurements.
     """
     causes = [attempt.problem]
     if attempt.observation is not None:

@@ -51,7 +51,7 @@ class ResultGrid(Generic[Stored]):
 
     * ``chosen``: reports show it
     * ``replaced``: reports show another measurement instead, usually a newer one
-    * ``set_aside``: it ships with the lab, and the user has measured with other manifests or flags
+    * ``set_aside``: it ships with the lab, but is hidden because the user's results have other manifests or flags
     * ``invalid``: it does not count, for example because the run used ``--quick``
     * ``unknown``: this release of the lab does not have its stage
 
@@ -69,10 +69,10 @@ class ResultGrid(Generic[Stored]):
     """
     winners: Sequence[Candidate[Stored]]
     mixed: Sequence[Sequence[Candidate[Stored]]]
-    """The tables that reports refuse to show, because their measurements were made with different files or flags.
+    """The sets of measurements that cannot be shown in one table, because they were made with different files or flags.
 
-    For example, the user edits a manifest, and then measures only one of two Kubernetes versions again. Each item has
-    the measurements of one such table.
+    For example, the user edits a manifest, and then measures only one of two Kubernetes versions again. The summary
+    refuses to show such a set.
     """
     replaced: tuple[Stored, ...]
     set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
@@ -94,10 +94,11 @@ class ResultGrid(Generic[Stored]):
 
     @property
     def trials(self) -> list[Stored]:
-        """The up-to-date measurements that reports omit because ``--reps`` or ``--order`` differs from the table's.
+        """The measurements that reports omit only because they were made with a different ``--reps`` or ``--order``.
 
-        For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``. The
-        table keeps the results of ``--reps 3``, and the new measurement is a trial.
+        For example, the user measures all versions with ``--reps 3``, and then one version again with ``--reps 1``.
+        Reports keep showing the results of ``--reps 3``, and the new measurement is a trial. Outdated measurements are
+        not listed.
         """
         trials = []
         for winner in self.winners:
@@ -162,10 +163,10 @@ class ResultGrid(Generic[Stored]):
         return standings
 
     def find_better_kinds(self) -> dict[Facts, Facts]:
-        """Map each node type on which a stage failed to a better node type, on which the same stage succeeded.
+        """Map each type of node on which a stage failed to another type on which the same stage succeeded.
 
-        For example, a small droplet size could map to a larger one. The stage must have succeeded with the same
-        Kubernetes version and provider.
+        For example, a small droplet size could map to a larger one. Only a success with the same Kubernetes version and
+        provider counts.
         """
 
         def identify(standing: Standing) -> tuple[object, ...]:
@@ -282,10 +283,10 @@ def _list_stages(experiment: Experiment, claimed: Sequence[str]) -> list[str] | 
 
 
 def _list_other_inputs(reference: Candidate[Stored], winners: Sequence[Candidate[Stored]]) -> tuple[str, ...]:
-    """Return the inputs, such as ``manifest/web``, in which a result that ships with the lab differs from the user's.
+    """Return the reasons not to show ``reference``, a result that ships with the lab, beside the other results.
 
-    ``reference`` is that result, and ``winners`` are the results already chosen for the reports. If any input differs,
-    for example because the user has edited a manifest, the reports leave ``reference`` out.
+    Each reason is the name of an input that differs, such as ``manifest/web`` after the user has edited that manifest.
+    ``winners`` are the results that the reports already show.
     """
     inputs: list[str] = []
     if any(not winner.attempt.is_reference for winner in winners):

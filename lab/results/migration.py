@@ -1,8 +1,8 @@
 """Work out which claims (predictions) CLAIM.md had when an old measurement started.
 
-A claim counts only if it was written before the measurement, but storage formats 1 and 2 did not record the claims. The
-lab therefore looks them up, for example in the Git history of CLAIM.md. If that fails, the lab assumes that the oldest
-known version of CLAIM.md was in force. If even that version appears newer than the measurement, no claim counts.
+A claim gets a verdict only if it was written before the measurement, but storage formats 1 and 2 did not record the
+claims. The lab therefore looks them up, for example in the Git history of CLAIM.md. As a last resort, it takes the
+oldest known version of CLAIM.md, unless that is evidently newer than the measurement.
 
 A stored measurement is never changed, so the answer goes into a ``claims.json`` next to the measurement's folder. If
 you delete that file, the lab works out the answer again.
@@ -45,8 +45,8 @@ class PriorClaims:
 _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
 """A sentinel that means: nothing is known about which predictions CLAIM.md had when a measurement was made.
 
-It is used if the Git history of CLAIM.md begins after the measurement and there is no other evidence. Every prediction
-then counts as written too late. The sentinel is never written to ``claims.json``.
+It is used if the Git history of CLAIM.md begins after the measurement and there is no other evidence. All verdicts of
+that measurement are then UNKNOWN. The sentinel is never written to ``claims.json``.
 """
 
 

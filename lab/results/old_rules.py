@@ -8,7 +8,7 @@ Data that an earlier release did not record needs no rule, but limits what the l
 
 * Without samples of the node's load (before 0.8.0), the node counts as not starved of CPU.
 * A cpu measurement from before 0.9.0 keeps its verdicts. If CPU steal time puts a verdict in doubt, it gets a warning.
-* Without a record of the containers that the lab changed, some warnings cover the whole pod.
+* Without a record of which containers the lab edited, a warning about such an edit applies to the whole pod.
 * Without a record of the order of the pods, reordering them is not noticed as a change.
 """
 
@@ -32,14 +32,14 @@ _LOG_SCRIPT = "script/pod_watch.py"
 A measurement from lab 0.4.0 or earlier includes such logs if it lists this script among its inputs.
 """
 _LAST_WITH_WRITTEN_RESTARTS = 5
-"""The last revision of the lab's measuring method that reported a container's ``restartCount`` as it was.
+"""The last revision of the lab's measuring method that reported a container's ``restartCount`` uncorrected.
 
 An eviction can raise that count without any restart, so later revisions correct it.
 """
 _LAST_WITH_ONLY_SNAPSHOTS = 7
-"""The last revision of the lab's measuring method that did not watch pods while a step of an experiment ran.
+"""The last revision of the lab's measuring method that read a pod's status only after each step of an experiment.
 
-The lab then read their status once after each step, and so could miss a brief change.
+Later revisions watch the pods continuously, and so do not miss a brief change.
 """
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 

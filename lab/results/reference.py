@@ -15,10 +15,9 @@ from lab.core.model import JSON
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key in ``stamp.json`` that marks a measurement as a copy of one that ships with the lab.
+"""The key in ``stamp.json`` that marks an imported measurement as one that ships with the lab, not the user's own.
 
-Shipped measurements are normally recognised by their run IDs. An import from another results folder can give the copy a
-new run ID, so this key is needed.
+The run ID normally shows this, but an import from another results folder can change the run ID.
 """
 
 
@@ -28,9 +27,10 @@ def is_reference(record: JSON) -> bool:
 
 
 def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
-    """Return whether the damaged measurement in the folder ``path`` is one that ships with the lab.
+    """For a measurement that is known to be damaged, return whether it ships with the lab or is the user's own.
 
-    If its ``stamp.json`` is unreadable, the answer is whether the folder is below ``_reference/``.
+    The run ID in its ``stamp.json`` decides. If that file is unreadable, a folder below ``_reference/`` counts as
+    shipped.
     """
     try:
         return is_reference(json.loads(read_stamp()))

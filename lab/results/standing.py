@@ -25,9 +25,9 @@ class State(StrEnum):
     """
 
     ELSEWHERE = "elsewhere"
-    """The stage was not measured on this type of node, and need not be: one result on any type of node is enough.
+    """The stage has no result on this type of node, but the lab does not ask for one.
 
-    For example, a stage has not run on droplets, but it has run locally, or will do so in the next run.
+    Another type of node already has a result for this Kubernetes version, or will get one in the next run.
     """
     REMOVED = "removed"
     """The stage was measured, but is not among the experiment's current stages."""
@@ -56,7 +56,7 @@ class Standing:
     changes: tuple[str, ...] = ()
     """The user's inputs that have changed since the stored measurement was made, such as ``manifest/web``."""
     has_other_release: bool = False
-    """Whether this release of the lab would measure or set up the node in another way than for the stored result.
+    """Whether the stored result was measured with another method or node setup than today's lab would use.
 
     It can be true even if ``state`` is CHANGED or FAILED, which take precedence over OTHER_RELEASE.
     """
@@ -78,9 +78,9 @@ class Standing:
 
 
 def assess(attempt: Reading, identity: Identity, difference: IdentityDifference) -> Standing:
-    """Return a Standing with the state of a stored measurement, such as CHANGED, and whether it needs a new run.
+    """Decide whether a stored measurement is up to date, and whether it needs a new run.
 
-    ``difference`` says how the stored measurement differs from what a run would measure now.
+    ``identity`` has the measurement's inputs and node. ``difference`` says how those differ from a new run's.
     """
     has_other_release = bool(difference.release or difference.setup)
     if difference.inputs:

@@ -3,7 +3,7 @@
 ::
 
     results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS
-    results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
+    results/<cell>/<stage>/claims.json   only for old results, see :mod:`lab.results.migration`
     results/<cell>/.gitignore        overrides rules such as *.log, so that Git commits every file
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same layout for quick runs, which no summary includes
@@ -60,7 +60,8 @@ _GITIGNORE = """\
 """
 """The ``.gitignore`` for a folder such as ``results/upstream-v1.37.1``, which makes Git include all result files.
 
-Do not edit the text: two people who add the same file with different content get a merge conflict.
+Do not edit the text. Colleagues with different releases of the lab would then commit different versions of this file,
+and get a merge conflict.
 """
 _RESTORE_OR_MOVE = "Restore it from Git, or else move the attempt out of the results folder"
 _RESTORE_ADD_OR_MOVE = (

@@ -85,7 +85,10 @@ class StageTable:
 
     @property
     def experiment_error(self) -> str:
-        """The error in the experiment's files that prevents checking whether these results are up to date, if any."""
+        """The error message if the experiment's files cannot be read, and otherwise an empty string.
+
+        After such an error, the lab cannot tell whether the results in this table are up to date.
+        """
         for identity in self.identities.values():
             if identity.experiment_error:
                 return identity.experiment_error
@@ -108,8 +111,8 @@ class StageTable:
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a 12-character hash of a measurement's inputs, such as manifests and node scripts.
 
-        The hash also reflects the lab's measuring method, if a later change to that method matters for this table. An
-        outdated result then has another hash than a new one, even if their files are the same.
+        If the lab has changed its method since this table was measured, the hash includes that change. An outdated
+        result and a new one then have different hashes, even if their files are the same.
         """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
@@ -120,9 +123,9 @@ class Group:
 
     ``facts`` describes that type, as in ``{"provider": "local", "vcpus": "2"}``.
 
-    Sometimes a stage has two tables, for example because two releases of the lab measured it differently. The table
-    that matches this release less well then goes into a second group. The second group refers to the first group's
-    tables through ``main_tables``, so that a report can say how the two differ.
+    One type of node can have further groups. For example, an old release of the lab measured some Kubernetes versions
+    in a way that is not comparable with today's. Those results form a second group. Its ``main_tables`` are the tables
+    of the first group, so that a report can say how the two differ.
     """
 
     facts: Mapping[str, str]
@@ -149,10 +152,10 @@ class Group:
 
     @property
     def is_superseded(self) -> bool:
-        """Whether these result tables have been superseded by others for the same stages and type of node.
+        """Whether another group of tables for the same type of node comes first, so that reports show this one later.
 
-        For example, an old release of the lab measured these tables, and a new release has measured other Kubernetes
-        versions. Reports show superseded tables in a separate section.
+        For example, this group comes from an old release of the lab, and the first group has the results of today's
+        release.
         """
         return bool(self.main_tables)
 
@@ -181,7 +184,7 @@ class Group:
 
     @property
     def attempts(self) -> list[Reading]:
-        """The measurements in all of these tables."""
+        """All measurements in this group of result tables, with their values and verdicts."""
         attempts: list[Reading] = []
         for table in self.tables.values():
             attempts.extend(table.attempts)
@@ -189,7 +192,7 @@ class Group:
 
     @property
     def standings(self) -> list[Standing]:
-        """The state of each measurement in this group of tables, such as CURRENT, CHANGED (edited since) or FAILED."""
+        """The state of each measurement in this group of tables, such as FAILED, or CHANGED after a manifest edit."""
         return [standing for table in self.tables.values() for standing in table.standings]
 
     def list_answered(self) -> set[tuple[object, ...]]:
@@ -265,11 +268,11 @@ def _get_table_key(identity: Identity) -> tuple[str, Facts]:
 
 
 def _form_origin(facts: Facts, stages: Sequence[Sequence[StageTable]]) -> list[Group]:
-    """Divide the result tables of one type of node into groups, with at most one table per stage in each group.
+    """Divide the result tables of one type of node into groups. A report shows each group in a section of its own.
 
-    A stage has several tables if, for example, two releases of the lab measured it. ``stages`` has a list for each
-    stage, with the preferred table first. ``[[class_new], [cpu_new, cpu_old]]`` gives one group with ``class_new`` and
-    ``cpu_new``, and another with ``cpu_old``.
+    ``stages`` has a list of tables for each stage. The first group gets the first table of every stage, the second
+    group gets the second tables, and so on. A stage has several tables if, for example, two releases of the lab
+    measured it differently.
     """
     groups: list[Group] = []
     for tables in zip_longest(*stages):

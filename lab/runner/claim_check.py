@@ -66,11 +66,11 @@ def _explain_absent_pods(claim: Claim, stage: Stage, experiment: Experiment) -> 
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
-    """Return the parsed CLAIM.md without former claims that the author has kept only as notes. Add a warning for each.
+    """Return the parsed CLAIM.md without its retired claims, and with a warning for each of them.
 
-    Claims normally stand in top-level ``yaml`` code blocks, but the parser finds them elsewhere too. A claim outside
-    such a block is dropped if it cannot be measured, for example because it names a pod that no longer exists. It must
-    not stop the run.
+    An author may keep a former claim in the file as a note, outside the top-level ``yaml`` code blocks. The parser
+    still finds it there. If such a claim can no longer be measured, for example because its pod is gone, it is retired
+    instead of stopping the run.
     """
     retired = set()
     warnings = list(file.warnings)

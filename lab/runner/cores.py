@@ -42,10 +42,10 @@ def measure_use(sets: Sequence[Cpus], seconds: float) -> dict[Cpus, float]:
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
-    """Divide the cores between at most ``nodes`` nodes, and return one set of CPUs for each node that fits.
+    """Divide the cores between at most ``nodes`` nodes, and return a set of CPUs to pin each node to.
 
-    Each node gets ``vcpus`` physical cores. With ``keeps_spare``, a quarter of the cores (rounded up) stay free.
-    Return an empty tuple if fewer than two nodes fit.
+    Each node gets ``vcpus`` physical cores. With ``keeps_spare``, a quarter of the cores (rounded up) stay free. If
+    fewer than two nodes fit, there is nothing to divide, and the result is empty.
     """
     spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
     usable = cores[spare:]

@@ -97,9 +97,9 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
 
 
 def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
-    """Return the matrix job that calls `lab run` once for each Kubernetes version with its feature gates.
+    """Return the matrix job that calls `lab run` once for each combination of Kubernetes version and feature gates.
 
-    ``argument`` is the experiment's folder with a leading space, or empty for the default experiment.
+    ``argument`` is appended to that command. It is a space and the experiment's folder, or empty for the default one.
     """
     cells = [shlex.join(plan.list_arguments(cell)) for cell in plan.cells]
     index = "${{ strategy.job-index }}"

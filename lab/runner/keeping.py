@@ -36,9 +36,9 @@ NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
     """Prepare a cluster to be handed over to the user (``--keep``), and return a sentence on what the cluster lacks.
 
-    If ``is_for_work`` is true, the kubelet is restarted with settings for ordinary use. After a failure it is false, so
-    that the user can inspect the kubelet as it was. ``missing_services`` says why kube-proxy and CoreDNS cannot run,
-    and is empty if they can.
+    If ``is_for_work`` is true, the kubelet is restarted with settings for ordinary use. The caller passes False if the
+    cluster is kept only to inspect a failed run. ``missing_services`` says why kube-proxy and CoreDNS cannot run, and
+    is empty if they can.
     """
     is_isolated = lab.experiment.node.real_images
     if is_isolated:

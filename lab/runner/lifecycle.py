@@ -282,10 +282,10 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Raise an ``error`` that occurred at the end of a run, while the lab handed the node to the user (``--keep``).
+    """Handle an ``error`` from preparing a node to stay running after the run (``--keep``): raise it, or print it.
 
-    If an earlier error, such as a failed installation, has already ended the work on this node, only print ``error``.
-    That way it does not hide the earlier error.
+    It is only printed if an earlier error, such as a failed installation, has already ended the work on this node. That
+    way it does not hide the earlier error.
     """
     if not run.has_aborted:
         raise error

@@ -36,7 +36,11 @@ Check = Callable[[], None]
 def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
     """Return whether the pods of a stage are meant to compete for CPU, so that waiting for CPU is expected.
 
-    That is so in the ``cpu`` stage, if the experiment sets ``contention``, or if a container runs a busy loop.
+    The answer is True in any of these cases:
+
+    * The stage measures such competition, as ``cpu`` does.
+    * The experiment sets ``contention``.
+    * A container runs a busy loop.
     """
     if stage.quiet or experiment.node.contention:
         return True

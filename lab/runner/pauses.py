@@ -67,7 +67,7 @@ class PauseDetector:
             self._add("the connection to the node was lost", outage_s)
 
     def sample(self) -> None:
-        """Check whether the lab, this machine or a process of the node has stood still since the previous call."""
+        """Check whether the lab, this machine or a node process was frozen since the last call, and record that."""
         monotonic_s = time.monotonic()
         wall_s = time.time()
         elapsed_s = monotonic_s - self._monotonic_s

@@ -37,7 +37,7 @@ class Plan:
     """
 
     def select_stages(self, cell: Cell) -> tuple[Stage, ...]:
-        """Return the stages to measure on one Kubernetes version: all planned stages without a reused result."""
+        """Return the stages to measure on one Kubernetes version, leaving out those whose stored result is reused."""
         return tuple(stage for stage in self.stages if (cell, stage.name) not in self.reused)
 
     def list_arguments(self, cell: Cell) -> list[str]:

@@ -78,12 +78,12 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
 def list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
     """Return the names of the stages that run if the command line selects none.
 
-    If cases.toml lists stages under ``[stages]``, exactly those run. Otherwise the result has the stages that CLAIM.md
-    refers to (``claimed``), followed by a default:
+    If cases.toml, the experiment's configuration, lists stages, exactly those run. Otherwise the stages that CLAIM.md
+    refers to (``claimed``) run, plus the first of these that applies:
 
     * ``steps``, if the experiment has steps;
-    * or else ``watch``, if the experiment uses real images;
-    * or else ``class`` and ``kernel``.
+    * ``watch``, if the experiment uses real images;
+    * ``class`` and ``kernel``.
     """
     if experiment.stages:
         return list(experiment.stages)

@@ -34,9 +34,9 @@ ALL_PODS = "kubepods.slice"
 POD_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("max",)}
 """The default contents of the cgroup files that the kubelet sets only with optional features, such as MemoryQoS."""
 CONTAINER_DEFAULTS = POD_DEFAULTS | {"memory.swap.max": ("0", "max")}
-"""The contents of a container's cgroup files, such as ``memory.high``, if no optional kubelet feature sets them.
+"""For each cgroup file of a container, such as ``memory.high``, the contents that count as its default.
 
-For ``memory.swap.max``, both the kernel's default (``max``) and the value under `NoSwap` (0) count.
+``memory.swap.max`` has two defaults: the kernel's ``max``, and 0 under `NoSwap`.
 """
 INSIDE = snapshot.Extras(wait=lambda ctx: inside.wait_for_writes(ctx, POD_START_S), save=inside.save)
 """The functions that save what containers see from inside, such as Downward API variables and tmpfs volume sizes."""

@@ -48,10 +48,9 @@ RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return a table of each pod's ``status.qosClass``.
+    """Return a table with each pod's ``status.qosClass``, the class in its cgroup path, and its ``spec.resources``.
 
-    If some pod's cgroup path shows another class than its status does, reports add a column for the cgroup's class. If
-    some pod has ``resources: {}``, they add a column for ``spec.resources``.
+    Reports hide the second column if it repeats the first. They hide the third unless a pod has ``resources: {}``.
     """
     entries = []
     for name, label in label_pods(node.pods, labels):

@@ -331,8 +331,8 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
     """Return the pods whose admission may have changed because the lab added its quota against BestEffort pods.
 
-    These are the pods that the added quota refused. Pods submitted later can be affected too: a refused pod takes up no
-    room in the user's own quota, so a later pod may be admitted in its place.
+    The result has the pods that this quota refused. If the user's own quota was nearly full, it also has the pods that
+    were submitted later, because one of them may have taken the place of a refused pod.
     """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC

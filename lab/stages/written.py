@@ -95,7 +95,7 @@ def describe_unused(stages: Sequence[Stage], planned: Sequence[Stage], experimen
 
 
 def _list_pods(stage: Stage, experiment: Experiment) -> list[str]:
-    """Return the user's pods in a stage that have settings in cases.toml or are rendered from a template."""
+    """Return the stage's pods whose settings need checking: those that cases.toml configures or a template renders."""
     if not stage.use.settings:
         return []
     names = stage.list_used_pods(experiment)

@@ -151,8 +151,8 @@ def identify_plan(
     ``stamp`` has the hashes of the manifests and node scripts, and the settings from cases.toml. ``environment`` has
     the facts about the node, such as ``{"vcpus": "2"}``.
 
-    ``edited_scripts`` names the node scripts that the user has edited. If any other script differs from a stored
-    measurement's, the comparison concludes that a new release of the lab has changed it.
+    ``edited_scripts`` names the node scripts that the user has edited. Those count as the user's inputs, like
+    manifests. The other scripts count as part of the lab.
     """
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}

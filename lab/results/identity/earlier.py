@@ -28,12 +28,12 @@ from lab.stages import by_name
 from lab.stages.cpu import loads
 
 LAST_BARE_REVISION = 2
-"""The last revision of the lab's measuring method that did not imitate a workload's controller.
+"""The last revision of the lab's measuring method that ran bare pod templates.
 
-It built a pod from the workload's template, without most of the fields that the controller would add.
+Since then, the lab has also added the fields that the workload's controller would add to a pod.
 """
 LAST_RETIRED_REVISION = 9
-"""The last revision of the lab's measuring method that may have edited pods in ways that the lab no longer does.
+"""The last revision of the lab's measuring method that may have used pod edits that are now retired.
 
 For example, the lab used to make ``automountServiceAccountToken`` default to false.
 """
@@ -45,7 +45,8 @@ Earlier revisions omitted a DaemonSet's tolerations, and ignored a Namespace's P
 FIRST_WITH_COPIES = 14
 """The first revision of the lab's measuring method that copies objects out of ``kube-*`` namespaces.
 
-For example, the lab runs a pod from ``kube-system`` in another namespace, so it copies the pod's ConfigMap there.
+For example, a pod's manifest names ``kube-system``, but the lab moves the pod to another namespace. The pod then needs
+a copy of its ConfigMap there.
 """
 
 
@@ -55,11 +56,10 @@ def update_digests(
     """Return a measurement's input hashes, corrected for changes in how the lab renders manifests.
 
     A new release of the lab can render an unedited file differently, which changes the hash. That must not look like an
-    edit by the user. So for each unedited manifest, the hash in ``stored`` is replaced with today's hash from
-    ``manifests``.
+    edit by the user. So for each unedited manifest, the old hash from ``stored`` is replaced with the current one.
 
-    A manifest counts as unedited if the whole ``manifests/`` folder is unchanged, or if rendering it as the earlier
-    release did gives the stored hash.
+    A manifest counts as unedited if no file of the experiment's manifests folder has changed. It also counts as
+    unedited if rendering it in the old way gives the old hash.
     """
     stage = by_name[attempt.stage]
     stored = {**stored, **_update_replaced_loads(stored, manifests, attempt, experiment)}
@@ -114,10 +114,11 @@ def _predates_written_loads(attempt: Attempt) -> bool:
 
 
 def complete_stamp(attempt: Attempt, current: Mapping[str, Any]) -> Stamp:
-    """Return the recorded inputs of a stored measurement, and fill in one input that old cpu measurements lack.
+    """Return the recorded inputs of a stored measurement, completed for comparison with new measurements.
 
-    That input says whether the user has configured the CPU load of the competing pod. It is copied from ``current``,
-    the experiment's inputs as they are now. Otherwise its absence would look like an edit by the user.
+    New cpu measurements record that the user has set the competing pod's number of busy processes. Old ones did not,
+    which would look like an edit. So an old cpu measurement gets that entry if ``current``, the experiment's present
+    inputs, has it.
     """
     if _predates_written_loads(attempt) and loads.WRITTEN_NEIGHBOUR in current:
         return Stamp(inputs={**attempt.stamp.inputs, loads.WRITTEN_NEIGHBOUR: current[loads.WRITTEN_NEIGHBOUR]})
@@ -129,9 +130,9 @@ def _update_replaced_loads(
 ) -> dict[str, Any]:
     """Return new manifest hashes for an old cpu measurement, so that its unedited pods do not look edited.
 
-    The cpu stage used to write its own busy loop into the command of every pod. It now keeps the user's load, so the
-    same source file can give another manifest and hash. The result has the current hash of each pod that got the busy
-    loop. It is empty if any file in ``manifests/`` is known to have changed.
+    The cpu stage used to ignore the number of busy processes that the user had set for a pod. It now honours that
+    number, so an unedited pod can have another command and hash. The result is empty if any file in ``manifests/`` is
+    known to have changed.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}

@@ -1,8 +1,8 @@
 """The node setup: which build of the lab's kernel a node ran, and whether the node had kube-proxy and CoreDNS.
 
-The user chooses neither, but both can affect a measurement. Measurements therefore share a table only if their node
-setups are equal. If a stage is measured again with another setup, reports show the new measurement instead of the
-earlier one.
+The user chooses neither, but both can affect a measurement. Kubernetes versions that were measured with different
+setups therefore get separate tables. If the same version was measured twice, reports show the newer result, whatever
+its setup.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
 def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
     """Return a node's setup, such as ``{"kernel": "7.2.12-node-lab-0a1b2c3d", "services": "running"}``.
 
-    ``kernel_release`` is empty unless the node runs the lab's own kernel. Old builds of that kernel share one release
-    string. To tell them apart, the features that a build lacks are appended, as in "7.2.12 without FEATURE".
+    Pass an empty ``kernel_release`` unless the node runs the lab's own kernel. Any features in ``kernel_lacks`` are
+    added to the text, as in "7.2.12 without FEATURE", because old builds cannot be told apart by their release string.
     """
     setup = {}
     if kernel_release and kernel_lacks:

@@ -33,7 +33,10 @@ REVISION = "revision"
 The revision is a counter that increases when the lab changes how it measures.
 """
 FIRST_WITH_WRITTEN_LOADS = 10
-"""The first revision of the lab's measuring method in which the cpu stage runs the CPU load that the user set."""
+"""The first revision of the lab's measuring method whose cpu stage honours the ``busy`` written in cases.toml.
+
+``busy`` is the number of busy processes in a pod.
+"""
 FIRST_WITH_STEADY_FILES = 10
 """The first revision of the lab's measuring method that waits for a steady working set before it causes evictions.
 
@@ -70,7 +73,7 @@ class RevisionChange:
 def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
     """Return whether the experiment deleted a pod whose termination grace period is longer than one second.
 
-    The first releases of the lab gave every deleted pod only one second to stop.
+    If so, the first releases of the lab cut that period short, because they gave every deleted pod only one second.
     """
     deleted: set[str] = set()
     for step in recorded.read_steps(attempt):
@@ -94,7 +97,7 @@ def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a stored measurement set a feature gate without restricting it to one component.
+    """Return whether a stored measurement set a feature gate for all components, which includes the control plane.
 
     For example, ``NAME=false`` counts, but ``NAME=false@kubelet`` does not. The gate can come from the command line, or
     from a step that upgrades the API server.
@@ -232,9 +235,9 @@ def _had_higher_target(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a stored eviction measurement filled the node's memory without waiting for pods that wrote files.
+    """Return whether an old eviction measurement began before the working set of a file-writing pod was steady.
 
-    The page cache of those files may not yet have counted towards the pod's working set.
+    The page cache of the pod's files may not yet have counted towards that working set.
     """
     if attempt.stage not in EVICTION_STAGES or find_revision(attempt) >= FIRST_WITH_STEADY_FILES:
         return False
@@ -256,9 +259,9 @@ def _has_further_quotas(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
-    """Return the recorded container statuses of the pods that the experiment waited for.
+    """Return the recorded container statuses of each pod that the experiment expected to reach ``state``.
 
-    ``state`` selects the waits. For example, ``Running`` selects the wait ``pod web Running``, and the result then has
+    For example, a step in cases.toml says ``until = "pod web Running"``. For the state ``Running``, the result then has
     every recorded status of the containers of ``web``.
     """
     conditions: set[str] = set()
@@ -278,10 +281,10 @@ def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool
 
 
 def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old measurement waited for a pod to be Running, and a container of that pod had terminated.
+    """Return whether an old measurement may have waited too long for a pod with a terminated container.
 
-    Such a pod is Running but not Ready. Earlier releases of the lab wrongly waited until it was Ready too. This check
-    applies only to pods with the lab's busybox image.
+    If an experiment asked to wait until a pod was Running, early releases of the lab waited until it was also Ready. A
+    pod with a terminated container is not Ready. This check covers only pods with the lab's busybox image.
     """
     if experiment.node.real_images:
         return False
@@ -299,10 +302,10 @@ def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _waited_in_vain(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old measurement may have timed out while waiting for a pod status that could never come.
+    """Return whether an old measurement may have timed out because of a fault in how the lab waited for pods.
 
-    Earlier releases of the lab waited until the deadline if a Running pod had a terminated container, or had no
-    ``metadata.generation``. This function looks for such a pod in the output of the failed step.
+    Early releases never regarded a Running pod as settled if it had a terminated container, or had no
+    ``metadata.generation``. This function looks for such a pod in the output of a measurement that failed.
     """
     for name in attempt.files:
         if attempt.stage == "steps" and name.endswith("-problem.txt"):
@@ -508,7 +511,7 @@ def _describe_unknown(revision: int) -> RevisionChange:
 
 
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[RevisionChange, ...]:
-    """Return the changes that the lab's measuring method has had since a stored measurement, if they matter for it."""
+    """Return each change to the lab's measuring method that makes a stored measurement incomparable with a new one."""
     revision = find_revision(attempt)
     if revision > CURRENT:
         return (_describe_unknown(revision),)
@@ -517,10 +520,10 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Revis
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[RevisionChange]) -> Stamp:
-    """Return a copy of a measurement's stamp (the hashes of its inputs) that shows whether the measurement is outdated.
+    """Return a copy of a measurement's stamp (its recorded inputs) with a marker for each of ``missed_changes``.
 
-    ``missed_changes`` lists what the lab now does differently for such a measurement. Each change adds one entry, such
-    as ``behaviour/tolerations``. With any such entry, the stamp differs from that of a new measurement.
+    Those are changes to the lab that were made after the measurement and that affect it. A marker, such as
+    ``behaviour/tolerations``, makes the stamp differ from a new measurement's, so that reports do not mix the two.
     """
     marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
     return Stamp(inputs={**stamp.inputs, **marks})

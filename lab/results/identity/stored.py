@@ -1,4 +1,4 @@
-"""Work out the conditions of a stored measurement, and which of the user's files have changed since."""
+"""Work out with which inputs and on which node a stored measurement was made, and what has changed since."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def describe_input_error(error: Exception) -> str:
 
 
 def _identify_stamp(attempt: Attempt, stamp: Stamp, experiment: Experiment) -> Identity:
-    """Describe a stored measurement for comparison with others, using the input hashes in ``stamp`` unchanged."""
+    """Build the Identity of a stored measurement: its settings, its node, and the input hashes from ``stamp``."""
     identity = identify_plan(stamp, attempt.environment.must_agree, attempt.extra.get(EDITED_SCRIPTS, ()))
     missed_changes = list_missed_changes(attempt, experiment)
     return replace(
@@ -138,10 +138,10 @@ def has_upgrade_path(attempt: Attempt) -> bool:
 
 
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
-    """Return a copy of the experiment that includes the cluster upgrades of a stored measurement.
+    """Return a copy of the experiment with the upgrade path of a stored measurement, such as v1.36.5 to v1.37.1.
 
-    The user can request upgrades with a flag such as ``--path v1.36.5,v1.37.1``, so they are not in the experiment's
-    files. If the measurement did not use that flag, return the experiment unchanged.
+    The upgrade path came from the flag ``--path``, so it is not in the experiment's files. If the measurement did not
+    use that flag, return the experiment unchanged.
     """
     tables = recorded.read_steps(attempt)
     if tables == experiment.step_tables:

@@ -24,10 +24,10 @@ UNSTARTABLE = "raw/unstartable.txt"
 
 
 def has_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old release of the lab would have applied one of the stage's policies to the wrong pods.
+    """Return whether the stage has a LimitRange or quota that old releases of the lab applied to the wrong pods.
 
-    The lab can run pods from several namespaces in a single namespace. Old releases then applied a LimitRange or
-    ResourceQuota written for ``team-a`` to the pods written for ``team-b`` too.
+    Those releases put all pods into one namespace. A LimitRange written for ``team-a`` then applied to the pods of
+    ``team-b`` too. The caller must check that ``attempt`` is from such a release.
     """
     stage = by_name[attempt.stage]
     return bool(policies.find_policy_moves(stage, experiment) or policies.explain_conflict(stage, experiment))
@@ -57,7 +57,7 @@ def ran_secured_pod(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_stamped_pods(attempt: Attempt, experiment: Experiment) -> list[str]:
-    """Return the names of the pods that a stored measurement had among its inputs, and that its stage still uses."""
+    """Return the names of the pods that a stored measurement used and that its stage would still use today."""
     names = [name for name in experiment.pods if f"manifest/{name}" in attempt.stamp.inputs]
     used = by_name[attempt.stage].list_used_pods(experiment) if names else ()
     return [name for name in names if name in used]
@@ -87,7 +87,10 @@ def shared_policy_with_helper(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _list_exposed(attempt: Attempt) -> list[str]:
-    """Return the names of the lab's own pods that an old release ran in the user's namespace, such as ``probe``."""
+    """Return the lab's helper pods, such as ``probe``, that an old measurement exposed to the user's quotas.
+
+    Old releases of the lab ran these pods in the user's namespace.
+    """
     return [name for name in ("probe", "neighbour") if f"manifest/{name}" in attempt.stamp.inputs]
 
 
@@ -101,7 +104,7 @@ def _list_rejections(attempt: Attempt) -> list[str]:
 
 
 def _find_defaulted(attempt: Attempt) -> dict[str, JSON]:
-    """Return the lab's own pods (``probe``, ``neighbour``) to which a LimitRange applied defaults, by name."""
+    """Return the Pod objects of the lab's helper pods that got defaults from a LimitRange, keyed by pod name."""
     exposed = _list_exposed(attempt)
     if not exposed:
         return {}

@@ -65,14 +65,14 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """True for old results, whose verdicts must stay as they were before the lab accounted for CPU steal time.
+    """True for results from old releases of the lab, which ignored CPU steal time. Their verdicts must not change now.
 
-    If steal time could have changed such a verdict, the verdict gets a warning instead of becoming UNKNOWN.
+    If steal time could have decided such a verdict, the verdict gets a warning instead of becoming UNKNOWN.
     """
     is_severe: bool = False
-    """Whether the disturbance, such as CPU steal time, changed the measured values enough to be worth a warning.
+    """Whether the disturbance, such as CPU steal time, was so large that all verdicts of the stage get a warning.
 
-    If so, a verdict gets a warning even if it would have been the same without the disturbance.
+    A smaller disturbance affects only the verdicts that it could have changed.
     """
 
 

@@ -31,9 +31,8 @@ class Addition:
     evictions: int = 0
     """The number of pods that are evicted because the lab fills the node's memory on purpose.
 
-    The prediction "web is evicted" gets a warning, because the lab causes the eviction. The prediction "the eviction
-    order is web, db" does not, because the kubelet decides the order. The lab tells the two apart by counting: a
-    prediction that names all evicted pods is about their order.
+    The prediction "web is evicted" is bound to hold, so it gets a warning that the lab caused the result. A prediction
+    that names all evicted pods is about their order, which the kubelet decides. It gets no such warning.
     """
 
 
@@ -82,7 +81,10 @@ class PodUse:
     If so, cases.toml may not leave a pod unscheduled, or put it in a namespace other than ``lab``.
     """
     describe_unmet: Callable[[Experiment], list[str]] = lambda experiment: []
-    """Returns a warning for each setting of cases.toml that might not work in this stage, such as ``evictionSoft``."""
+    """Returns warnings about settings of the experiment that this stage may defeat.
+
+    For example, ``evictionSoft`` has no effect if the eviction stage triggers ``evictionHard`` first.
+    """
     companions: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """Returns the pods that run without being measured, such as the busy pod that competes for CPU in the cpu stage."""
     name_pods: Callable[[Experiment], Collection[str]] | None = None
@@ -111,9 +113,9 @@ class PodUse:
     A step is an entry of ``[[steps]]`` in cases.toml. An example of a reason is "it had been deleted".
     """
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
-    """Returns what the lab will add to the user's experiment, such as a default quota, if that affects the results.
+    """Returns the things that the lab will add to the user's experiment and that affect results, like a default quota.
 
-    `lab plan` warns about each prediction in CLAIM.md that would be affected.
+    `lab plan` warns if a prediction in CLAIM.md uses an affected result.
     """
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
     """Returns what the lab had added to the experiment, such as a default quota, when a stored result was measured.

@@ -18,9 +18,9 @@ from lab.manifest.workloads import list_containers
 from lab.stages.common.other_work.contention import NEIGHBOURS
 
 WRITTEN_NEIGHBOUR = "neighbour's busy"
-"""A key that is stored with a cpu result if the user has set the number of busy processes in the competing pod.
+"""A marker that is stored with a cpu result if the user has set the number of busy processes in the competing pod.
 
-The key distinguishes a fixed ``busy = 2`` in cases.toml from the default, which grows with the node's CPUs.
+By default, that number grows with the node's CPUs. A fixed number is therefore another input, even if it is equal.
 """
 
 
@@ -35,7 +35,10 @@ class Demand:
     neighbour: int = NEIGHBOURS
     cpus: int = NEIGHBOURS
     fills_node: bool = True
-    """Whether the neighbour pod alone can keep all CPUs busy. Only then does idle time invalidate a measurement."""
+    """Whether the neighbour pod alone can keep all CPUs busy. If it can, an idle CPU shows that it did not compete.
+
+    The measurement is then invalid.
+    """
     cgroup: str = "target-container"
     """The cgroup whose CPU usage is reported for the measured pod.
 

@@ -35,10 +35,12 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
-    """The parsed results of the cpu stage: all its measurements (``windows``), including the invalid ones.
+    """The parsed results of the cpu stage: the share of the CPU that each pod received.
 
-    ``turns`` lists (repetition, pod) in execution order. ``compare`` names the pods, with the baseline first. ``specs``
-    has the spec of every pod that ran, as the API server stored it.
+    * ``compare``: the names of the pods, with the baseline first
+    * ``turns``: the planned measurements as (repetition, pod), in execution order
+    * ``windows``: all tries at those measurements, including the invalid ones
+    * ``specs``: the spec of every pod that ran, as the API server stored it
     """
 
     seed: int

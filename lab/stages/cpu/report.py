@@ -176,7 +176,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
 
 
 def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
-    """Add up the cores that the named cgroups used in each measurement, and format the range, such as ``0.02-0.05``."""
+    """Sum the CPU usage of the named cgroups per measurement, and format the lowest and highest sum: ``0.02-0.05``."""
     totals = []
     for usage in usages:
         readings = [usage.cores.get(name) for name in names]

@@ -54,6 +54,6 @@ class SpoilWatch:
 
 
 def _call_safely(stop: Callable[[], None]) -> None:
-    """Call ``stop`` and ignore a NodeError: if the node does not respond, the measurement ends by itself."""
+    """Call ``stop``, which aborts a CPU measurement. Ignore a NodeError, as the measurement soon ends anyway."""
     with suppress(NodeError):
         stop()

@@ -3,8 +3,8 @@
 A *window* is one period in which one pod is measured. Each repetition has a window for every pod. The order of the pods
 alternates between repetitions, or is random.
 
-An invalid window is measured again at the end. So are a pod's windows if the node had much more CPU steal time during
-them than during those of another pod.
+Invalid windows are measured again at the end. A pod is also measured again if it met much more CPU steal time than
+another pod.
 """
 
 from __future__ import annotations
@@ -57,11 +57,14 @@ from lab.stages.cpu.window import (
 )
 
 TRIES = 3
-"""The maximum number of tries at measuring a pod in one repetition, not counting tries on a busy machine."""
-LOWEST_STEAL_LIMIT = 0.2
-"""The floor for the limit on CPU steal time in a valid measurement, as a fraction.
+"""The stage gives up after this many invalid measurements of one pod in one repetition.
 
-The limit depends on the node's size. It falls as the number of CPUs grows, and reaches this floor at six CPUs.
+Measurements that unrelated programs on the host have disturbed are not counted.
+"""
+LOWEST_STEAL_LIMIT = 0.2
+"""On a large node, a measurement is invalid if more than this fraction of the CPU time was steal time.
+
+Nodes with fewer than six CPUs tolerate more.
 """
 EVEN_STEAL = 0.05
 """A pod is measured again if its median fraction of CPU steal time exceeds another pod's by more than this."""
@@ -84,19 +87,22 @@ class Validity(enum.Enum):
     SPOILED = enum.auto()
     """The measurement is invalid because other programs on this machine used too much CPU.
 
-    Repeating it does not use up one of the pod's tries. Instead, a whole run may lose ten minutes to a busy machine.
+    The stage measures again. It gives up once the whole run has spent ten minutes on such repeats and on waiting.
     """
     CROWDED = enum.auto()
     """The measurement is invalid because a local node had too much CPU steal time, without an identified cause.
 
-    Repeating it does not use up one of the pod's tries. Instead, a whole run may lose ten minutes to a busy machine.
+    The stage measures again. It gives up once the whole run has spent ten minutes on such repeats and on waiting.
     """
     INVALID = enum.auto()
 
 
 @dataclass(frozen=True, slots=True)
 class WindowResult:
-    """Whether one CPU measurement was valid, with its fraction of CPU steal time if so, or the ``reasons`` if not."""
+    """The outcome of one CPU measurement (a window): valid or not.
+
+    A valid one has its fraction of CPU ``steal`` time. An invalid one has ``reasons``.
+    """
 
     validity: Validity
     reasons: tuple[str, ...] = ()
@@ -120,7 +126,7 @@ class Turn:
 
     @property
     def label(self) -> str:
-        """The part of the output file names that identifies the latest try: ``1-web-2`` is repetition 1, web, try 2."""
+        """Identifies the latest try in file names, such as ``1-web-2`` for repetition 1 of pod ``web``, second try."""
         return f"{self.repetition}-{self.pod}-{self.tries}"
 
 
@@ -294,7 +300,10 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
 
 
 def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:
-    """Start the pod, measure its CPU usage once and request its deletion. Return whether the measurement is valid."""
+    """Start a pod, measure its CPU usage once, save the output and request the pod's deletion.
+
+    The returned outcome says only whether the measurement is valid. ``done`` is the stage's progress, from 0 to 1.
+    """
     turn.tries += 1
     is_first = turn.tries == 1
     again = "" if is_first else ", again"
@@ -397,7 +406,7 @@ def _run_window(
 def _compute_max_steal(cpus: int) -> float:
     """Return the largest fraction of CPU steal time that a valid measurement may have on a node with ``cpus`` CPUs.
 
-    Other programs may use 0.6 cores even on a host without spare cores. The node sees that load as steal time, so the
+    The lab always tolerates 0.6 cores of unrelated load on the host. The node sees that load as steal time, so the
     returned fraction includes it.
     """
     return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)

@@ -16,12 +16,12 @@ from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 
 UNEVEN_SHARE = 0.1
-"""The lab measures CPU steal time only for the whole node. It assumes that a pod's may deviate by this fraction.
+"""The assumed relative difference between a pod's CPU steal time and the node's. Only the node's can be measured.
 
 For example, if the node has 20 % steal time, a pod is assumed to have 18 % to 22 %.
 """
 LEAST_MARGIN = 0.002
-"""When the lab corrects a pod's CPU usage for steal time, it assumes an error of at least this fraction.
+"""The lab's estimate of a pod's CPU usage without steal time is uncertain by at least this fraction of the estimate.
 
 That covers rounding in the kernel's counters.
 """
@@ -56,8 +56,8 @@ def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
 def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
     """Estimate each pod's CPU usage without steal time: 0.51 cores at 15 % steal time become about 0.60 cores.
 
-    The estimate has a margin of error. The pods in ``raised`` get the estimate plus that margin, and the pods in
-    ``lowered`` get the estimate minus that margin.
+    To test the worst cases, the caller can push the estimates to the ends of their margin of error: up for the pods in
+    ``raised``, and down for the pods in ``lowered``.
     """
     directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
     windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]

@@ -32,13 +32,13 @@ The limit applies only if the neighbour pod is able to keep all CPUs busy.
 MIN_RUNNING = 0.95
 """A pod's busy processes must all be runnable for at least this fraction of a CPU measurement, or it is invalid."""
 MAX_STEAL = 0.1
-"""The limit on the fraction of CPU steal time in a valid measurement, for old results that did not store their limit.
+"""The basic limit on the fraction of CPU steal time in a valid measurement.
 
-New measurements add an allowance for other programs. Under KVM, steal time includes the time that the node waits for
-the lab's own control plane.
+Old results are checked against this value. New results store a higher limit of their own, which also allows for
+unrelated programs on the host. Under KVM, steal time includes the time that the node waits for the lab's control plane.
 """
 MAX_STEAL_DIFFERENCE = 0.1
-"""The verdicts of the cpu stage get a warning if one pod was measured under this much more CPU steal time than another.
+"""If CPU steal time differs by more than this between the measurements of two pods, the verdicts get a warning.
 
 0.1 means ten percentage points. Each new result stores this limit with its output.
 """
@@ -60,7 +60,7 @@ GIVEN_UP = "given_up_at_other_cores"
 Its value is the number of cores that those programs used.
 """
 STEAL_DIFFERENCE = "max_steal_difference"
-"""The JSON key under which a CPU measurement stores the limit on unequal CPU steal time between two measured pods."""
+"""The JSON key under which a CPU measurement stores the largest tolerated difference in steal time between two pods."""
 DEMAND = "demand"
 """The JSON key under which a CPU measurement stores how many busy processes each pod should run.
 
@@ -76,7 +76,7 @@ class WindowUsage:
     * ``cores``: the usage of each cgroup, such as ``target-pod``; None if a counter is missing
     * ``line``: the line number of the last sample in ``window-*.jsonl``
     * ``busy``: the node's CPU utilisation, from 0 to 1
-    * ``steal``: the fraction of CPU time that was steal time; idle time is left out if the pods cannot fill the node
+    * ``steal``: steal time as a fraction of all CPU time, or of the busy time if the pods cannot use all CPUs
     * ``running``: for each pod, the fraction of samples in which all its load processes were runnable
     * ``outside_pods``: the cores that the node used for anything but pods
     """
@@ -106,8 +106,8 @@ def parse_window(
 
     The usage is None if the output is unusable; no error is raised. The reasons are empty for a valid measurement.
 
-    ``text`` is the output of cpu_window.py. ``load`` is the text of ``controller-*.json``, with this machine's CPU load
-    and the limits that applied. ``target`` is the expected pod UID, if known.
+    ``text`` is the output of cpu_window.py. ``load`` is stored JSON with the host's CPU load and the thresholds for a
+    valid measurement. ``target`` is the expected pod UID, if known.
     """
     try:
         record = json.loads(load or "{}")
@@ -175,8 +175,8 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
 def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> float:
     """Return the seconds to add to the node's clock to get the time of the machine that runs the lab.
 
-    ``entries`` are samples with the node's timestamps. ``snapshots`` are samples with the machine's timestamps, and
-    start earlier and end later. The estimate is the smallest shift that puts all entries inside that interval.
+    The node recorded its ``entries`` between the machine's first and last ``snapshots``. The estimate is the smallest
+    shift of the node's timestamps that is consistent with this order.
     """
     min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
     max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]

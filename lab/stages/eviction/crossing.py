@@ -19,21 +19,22 @@ from lab.stages.eviction.threshold import LEAST_MIB, select_threshold
 SAFE_MIB = LEAST_MIB // 2
 """The lowest MemAvailable (90 MiB) that the lab aims at when it fills the node's memory.
 
-Going lower is useless and dangerous. The kernel then drops the code pages of running programs, which brings the kubelet
-hardly any closer to its eviction threshold. At 60 MiB, the kubelet of an emulated node stopped answering.
+Below this level, the kernel drops the code pages of running programs. That does not help to trigger an eviction,
+because the kubelet's own figure for available memory hardly falls. At 60 MiB, the kubelet of an emulated node stopped
+answering.
 """
 ROOMY_MIB = 200
-"""A comfortable level of MemAvailable under memory pressure, which is used only for advice.
+"""The MemAvailable that the lab's suggested eviction threshold would leave on the node.
 
-If the user's eviction threshold is dangerously low, the error message suggests a threshold that leaves this much.
+The lab makes that suggestion in an error message, if the user's threshold is dangerously low.
 """
 BLOCK_MIB = 16
 """The precision with which node-scripts/hog.py keeps MemAvailable at its target."""
 LEAST_GROWTH_MIB = 32
-"""The least that the gap between the kubelet's ``memory.available`` and the kernel's MemAvailable is expected to grow.
+"""A safety margin by which the lab lowers MemAvailable further than seems necessary to trigger an eviction.
 
-The gap grows while the lab fills the node's memory, so the lab aims that much lower. The growth was measured on
-Debian's kernel.
+As the memory fills, the kubelet's ``memory.available`` does not fall quite as fast as MemAvailable. This is the minimum
+margin, measured on Debian's kernel.
 """
 LAST_SAMPLES = 30
 """The lab uses this many final samples of a node's available memory to judge whether the pressure was strong enough.

@@ -49,12 +49,10 @@ class Headroom:
 def wait_for_sample(
     ctx: StageContext, read: Callable[[pressure.NodeMemorySample], T], is_enough: Callable[[T], bool]
 ) -> tuple[T, str]:
-    """Read the node's memory from the kubelet's stats summary, and read it again if the figures look bad.
+    """Read the node's memory figures from the kubelet's stats summary. Return them, and the text of the summary.
 
-    The first sample can be outdated. So if ``is_enough`` is false for it, wait for the next sample and return that one
-    in any case. Raise WaitTimeout if none arrives.
-
-    Return the figures that ``read`` extracts from the sample, and the text of the summary.
+    ``read`` extracts the figures. The kubelet's first sample can be outdated, so a shortage must be confirmed: if
+    ``is_enough`` returns False, the kubelet's next sample is returned instead. Raise WaitTimeout if none arrives.
     """
     times: set[str] = set()
 

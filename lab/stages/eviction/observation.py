@@ -24,7 +24,7 @@ class Evictions:
 
     @property
     def held(self) -> list[bool] | None:
-        """For each repetition, whether the lab held MemAvailable at the level that it had chosen to cause evictions.
+        """For each repetition, whether the lab kept the memory pressure as intended, with MemAvailable near its target.
 
         The value is None if the answer is unknown for any repetition.
         """
@@ -32,7 +32,7 @@ class Evictions:
 
     @property
     def is_valid(self) -> bool:
-        """Whether, in every repetition, the lab held MemAvailable at the level that it chose to cause evictions."""
+        """Whether every repetition had the intended memory pressure, with MemAvailable near its target."""
         held = self.held
         return held is not None and all(held)
 

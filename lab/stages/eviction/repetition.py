@@ -25,14 +25,14 @@ from lab.rules.ranking import RankedPod
 from lab.stages.eviction.crossing import find_miss
 
 HELD_MIB = 100
-"""The lab holds the node's MemAvailable at a fixed level. A repetition is invalid if it misses that by more than this.
+"""The tolerance with which the lab must hold MemAvailable at its target level, for a repetition to be valid.
 
 The lab checks the median of the samples after the first eviction.
 """
 LEAST_DISTANCE_MIB = 2
-"""The minimum distance between two pods' eviction scores. A pod's score is its memory usage minus its request.
+"""The lab trusts an eviction order only if the scores of any two pods differ by at least this much.
 
-If two pods are closer than this, their eviction order says nothing reliable about how the kubelet ranks pods.
+A pod's score is its memory usage minus its request.
 """
 DRIFT_MIB = 12
 """The most that a pod's working set may change before its eviction.
@@ -481,7 +481,11 @@ def _measure_available(hog: Sequence[Record], after_s: float | None, problems: l
 
 
 def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str]) -> bool | None:
-    """Return whether MemAvailable was within 100 MiB of the level that the lab aimed at, or None if that is unknown."""
+    """Return whether the hog, the process that fills the node's memory, held MemAvailable near its target.
+
+    ``hog`` is its output, and ``held_mib`` is the measured median. If that is None, return None. The reason for a
+    failure is appended to ``problems``.
+    """
     target_mib = int(hog[0]["options"]["target_mib"])
     end = hog[-1]
     if not end["ok"]:

@@ -53,10 +53,10 @@ OVERHEAD_MIB = 1
 SYSTEM_USAGE_MIB = 300
 """The memory that a local node needs without pods: 230 MiB as measured, plus the kernel's reserves."""
 LARGEST_NODE_MIB = 1 << 20
-"""The memory size (1 TiB) that the lab assumes when it checks an eviction threshold before a remote node exists.
+"""The memory size (1 TiB) that the lab assumes for a remote node that does not exist yet.
 
-The lab refuses a threshold below 180 MiB. With such a huge size, a percentage like ``5%`` passes this early check. It
-is checked again once the node's real size is known.
+The lab needs a size to convert an eviction threshold such as ``5%`` to MiB, and refuses a threshold that is too low. A
+huge size avoids a false refusal. The threshold is checked again once the real size is known.
 """
 HELPER_PODS = ("critical", "probe")
 CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
@@ -170,8 +170,8 @@ def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mi
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
     """Return the names of the pods that an eviction stage evicts, from the stage's ``pods`` key in cases.toml.
 
-    Without that key, ``eviction`` takes the pods that allocate memory, or all pods if none does. ``eviction-priority``
-    has no default pods.
+    Without that key, ``eviction`` takes the pods that allocate memory, or all pods if none does. For
+    ``eviction-priority``, the result is then empty.
     """
     default: tuple[str, ...] = ()
     if stage == "eviction":
@@ -231,7 +231,7 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
 
 
 def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
-    """Return the eviction threshold in force on this node. Raise NodeError if it is too low to cross safely."""
+    """Return the node's eviction threshold. Raise NodeError if it is so low that the OOM killer could act first."""
     capacity_mib = room.capacity_mib if room else int(ctx.cluster.node.facts["memory_mib"])
     threshold = _find_threshold(ctx.experiment, capacity_mib)
     if reason := threshold.explain_unreachable():
@@ -261,7 +261,7 @@ def _reset_node(ctx: StageContext) -> None:
 
 @contextmanager
 def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) -> Iterator[None]:
-    """A context manager for the start of the pods, which reports a premature eviction as the cause of a failure.
+    """Wrap the start of the pods, so that a failure caused by an unintended eviction is reported as such.
 
     If the ``with`` block raises NodeError and the kubelet has already evicted a pod, raise an error about that eviction
     instead.

@@ -41,9 +41,9 @@ class Threshold:
 
     @property
     def target_mib(self) -> int:
-        """The upper bound for the node's available memory during the stage: 200 MiB below the eviction threshold.
+        """The stage fills the node until at most this much memory is available: 200 MiB less than the threshold.
 
-        For a threshold under 400 MiB, the bound is half of the threshold.
+        For a threshold under 400 MiB, the value is half of the threshold.
         """
         return max(self.mib - SHORTAGE_MIB, self.mib // 2)
 
@@ -87,8 +87,8 @@ def select_threshold(config: Mapping[str, Any], capacity_mib: int) -> Threshold:
 def compute_reserved_mib(config: Mapping[str, Any]) -> int:
     """Return the memory of ``kubeReserved`` plus ``systemReserved`` in MiB, or 0 if allocatable is not enforced.
 
-    The kubelet also applies its eviction threshold to the memory that remains for pods. A node therefore needs room for
-    this reservation, the threshold and the pods.
+    If it is enforced, the kubelet applies its eviction threshold to the allocatable memory as well as to the whole
+    node. The node then needs room for this reservation, the threshold and the pods.
     """
     if config.get("enforceNodeAllocatable") in ([], ["none"]):
         return 0

@@ -83,22 +83,25 @@ def _list_step_cases(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return a mapping from Kubernetes objects to the namespaces in which a stage must create them instead.
+    """Return the Kubernetes objects that need special placement, each mapped to the namespaces in which to create it.
 
-    The lab runs the pods of ``kube-system`` in an ordinary namespace. Their LimitRanges and quotas move with them, and
-    their ConfigMaps and similar objects are copied. A policy that applies to none of the stage's pods maps to ``()``,
-    and is not created.
+    For example, the lab runs a pod of ``kube-system`` in the namespace ``lab``:
+
+    * Its LimitRange moves with it, and maps to ``("lab",)``.
+    * Its ConfigMap is needed in both places, and maps to ``("kube-system", "lab")``.
+    * A quota that concerns none of the stage's pods is not created, and maps to ``()``.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
 
 def find_policy_moves(stage: StagePods, experiment: Experiment) -> Moves:
-    """Return the LimitRanges and quotas that a stage must move to another namespace, or must leave out.
+    """Return the LimitRanges and quotas that need special placement, each mapped to its target namespaces.
 
     For example, a LimitRange and its pods are written for ``kube-system``, but the lab runs the pods in ``lab``. That
-    LimitRange maps to ``("lab",)``. A LimitRange for none of the stage's pods is left out, and maps to ``()``.
+    LimitRange maps to ``("lab",)``. If a LimitRange concerns none of the stage's pods, it maps to ``()`` and is not
+    created.
 
-    Policies that the experiment applies later, in its ``[[steps]]``, are not included.
+    Objects that the experiment applies later, in its ``[[steps]]``, are not included.
     """
     in_steps = _list_step_cases(stage, experiment)
     policies = [policy for policy in list_policies(stage, experiment) if policy.case not in in_steps]
@@ -182,7 +185,7 @@ def describe_unreached(stage: StagePods, experiment: Experiment) -> list[str]:
 
 
 def _advise_namespace(pods: Sequence[ResidentPod], namespace: str) -> str:
-    """Return the end of a warning, which tells the user to set ``metadata.namespace`` in the manifests of ``pods``.
+    """Return a suffix for a warning, which advises the user to put ``pods`` into ``namespace``.
 
     Return an empty string if ``pods`` or ``namespace`` is empty.
     """
@@ -232,7 +235,7 @@ def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[ResidentPod
 
 
 def validate(stage: StagePods, experiment: Experiment) -> None:
-    """Raise UsageError if running a stage's pods in one namespace would change which objects apply to a pod.
+    """Raise UsageError if a stage's pods cannot share one namespace, as the lab requires, without changing the result.
 
     For example, the user has a LimitRange in the namespace ``shop`` and a pod in the namespace ``blog``. In a shared
     namespace, that pod would get the LimitRange's defaults. Similarly, a pod could mount a ConfigMap of kube-system

@@ -34,7 +34,10 @@ class Admission:
     dropped: list[str] = field(default_factory=list)
     """The pod's fields that the API server dropped. Empty in results from version 0.5.0 of the lab or earlier."""
     edited: EditedPod | None = None
-    """The pod's spec before and after the lab's changes. None unless the API server accepted both forms."""
+    """The pod's spec before and after the lab's edits, such as a replaced image.
+
+    The lab submits both specs as dry runs. The field is None if the API server rejected either.
+    """
     replicas: JSON | None = None
     rollout: str = ""
     """A sentence on whether a rollout fits into the ResourceQuotas, if the pod belongs to a Deployment."""
@@ -42,7 +45,7 @@ class Admission:
     owner_rejection: str = ""
     """The API server's error for the pod's owner, such as its Deployment, or an empty string if there was none.
 
-    The lab normally does not run the pod of a rejected owner. It does if the owner only lacks fields, as a patch does.
+    After such an error, the lab runs the pod only if the owner's manifest is merely incomplete, like a Kustomize patch.
     """
 
     @property

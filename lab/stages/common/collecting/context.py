@@ -98,24 +98,24 @@ class SubstitutionError(NodeError):
 class PodGate:
     """The hooks that check pods before a stage creates them. This base class lets every pod through.
 
-    The lab changes a pod before running it, for example by replacing its image. A subclass in ``lab.preparation``
-    therefore first asks the API server whether it would admit the unchanged pod.
+    The lab edits a pod before running it, and an edit could hide a rejection. The subclass in ``lab.preparation``
+    therefore asks the API server whether it would admit the unedited pod.
     """
 
     @contextmanager
     def submit(self, ctx: StageContext, new: Sequence[str], kept: Sequence[str] = ()) -> Iterator[Sequence[str]]:
-        """A context manager around the creation of a stage's pods. Its value lists the ``new`` pods in creation order.
+        """Wrap the creation of a stage's ``new`` pods in a ``with`` block, and yield the order in which to create them.
 
-        This base class keeps the given order. A subclass can change it, and can test the user's quotas once the pods
-        exist. ``kept`` names the pods that existed before.
+        This base class yields the given order. A subclass can choose another, and can record the quotas' usage after
+        the block. ``kept`` names the pods that existed before.
         """
         yield new
 
     def admit(self, ctx: StageContext, name: str, changes: Mapping[str, Any]) -> Completed | None:
-        """Return the API server's response if it rejects the pod as the user wrote it, and otherwise None.
+        """A hook that can veto a pod by returning the API server's rejection. This base class returns None: no veto.
 
-        This base class always returns None. A subclass raises SubstitutionError if the lab's own changes to the pod
-        would make the measurement misleading.
+        A subclass may also raise SubstitutionError, if the lab's own edits to the pod would make the measurement
+        misleading.
         """
         return None
 
@@ -148,10 +148,10 @@ class StageContext:
     unstartable: set[str] = field(default_factory=set)
     """The names of the pods for which a retry would not help, such as pods that are rejected, do not fit or crash."""
     applied: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    """The YAML that stages have applied on this node, apart from pods, so that a later stage can delete the objects.
+    """The YAML documents that stages have applied on this node, apart from pods, so that a later stage can delete them.
 
-    Stages can apply the same manifest in different namespaces. Each key is therefore a pair: the manifest's name, and a
-    text that identifies the namespaces.
+    Two stages can apply the same manifest in different namespaces. Each key is therefore a pair: the manifest's name,
+    and a text that says where it was applied.
     """
     gate: PodGate = field(default_factory=PodGate)
 

@@ -18,9 +18,11 @@ from lab.kubernetes.kubelet import pressure
 
 
 def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[None]:
-    """Return a context manager that keeps the page cache of other programs on the node from causing evictions.
+    """Return a context manager that protects a stage's pods from evictions that the experiment did not cause.
 
-    It does nothing on a local node, or if the experiment's pods write to disk themselves.
+    On a remote node, system programs can fill the page cache, which the kubelet counts as used memory. The context
+    manager drops that cache as needed. It does nothing on a local node, or if the pods' own files are meant to be in
+    the cache.
     """
     if experiment.writes_to_disk:
         return nullcontext()

@@ -22,8 +22,8 @@ def shelter(ctx: StageContext, stage: str) -> Iterator[StageContext]:
     """Yield a StageContext that keeps the user's LimitRanges, quotas and policies away from the lab's own pods.
 
     An example of such a pod is the busy neighbour in the cpu stage. The context creates these pods in kube-system, and
-    deletes them after the ``with`` block. If the stage applies no namespaced object and no admission policy, ``ctx`` is
-    yielded unchanged.
+    deletes them after the ``with`` block. If the stage applies nothing that could affect them, ``ctx`` is yielded
+    unchanged.
     """
     experiment = ctx.experiment
     kinds = {obj["kind"] for manifest in experiment.render_stage(stage).values() for obj in load_objects(manifest)}

@@ -18,9 +18,9 @@ FREE_CORE_SHARE = 0.5
 A core is spare if the node does not need it: a host with 6 cores has 4 spare cores beside a node with 2 CPUs.
 """
 MAX_VCPU_WAIT = 0.1
-"""The largest fraction of a measurement's time that a virtual CPU of the node may spend waiting for a host core.
+"""An old measurement is invalid if a virtual CPU of the node waited for a host core for more than this fraction of it.
 
-Only results from earlier versions of the lab record this waiting time.
+New measurements do not record this waiting time.
 """
 NEIGHBOURS = 2
 """The minimum number of busy processes in the neighbour, the pod that competes with the measured pod for CPU.
@@ -122,7 +122,7 @@ def compute_allowance(max_other_cores: float, free_cores: int) -> float:
 
 
 def is_too_busy(load: MachineLoad, max_other_cores: float) -> bool:
-    """Return whether other programs on this machine used more CPU than :func:`compute_allowance` permits."""
+    """Return whether other programs used more CPU than ``max_other_cores`` plus half of the machine's spare cores."""
     return (load.other_cores or 0) > compute_allowance(max_other_cores, load.free_cores)
 
 

@@ -46,7 +46,7 @@ class LoadLog:
         self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
         self._silent_s = 0.0
-        """The seconds since the last sample of the node's load, whether the node sent it or this machine took it."""
+        """The seconds since the last sample of the node's load, from any source."""
         self._listener: Callable[[], None] = lambda: None
         self._lock = threading.RLock()
 
@@ -55,7 +55,10 @@ class LoadLog:
         self._records[0]["expects_samples"] = True
 
     def sample(self) -> None:
-        """Read the CPU counters of the lab's machine, and add the node's new CPU samples. Any thread may call this."""
+        """Add new samples to this log: read the host's CPU counters, and collect any samples that the node has sent.
+
+        Any thread may call this.
+        """
         with self._lock:
             snapshot = self._take_snapshot()
             elapsed_s = snapshot["wall"] - self.snapshots[-1]["wall"] if self.snapshots else 0.0

@@ -64,10 +64,10 @@ NONE = "none"
 
 @dataclass(frozen=True, slots=True)
 class Each:
-    """Describes a collection, such as ``pods`` in ``pods['web'].peak_mib``, so that `lab plan` can check CLAIM.md.
+    """Tells `lab plan` which names are valid in an expression such as ``pods['web'].peak_mib``.
 
-    In this example, ``kind`` is "pod", ``names`` has the experiment's pod names, and ``item`` has the attributes of a
-    pod, such as ``peak_mib``. A list has no ``kind``. If ``names`` is None, any name is accepted.
+    ``item`` has the valid attributes, such as ``peak_mib``. ``names`` has the valid keys, such as ``web``, or is None
+    if any key is valid. ``kind`` is the word for such a key, such as "pod". It is empty for a list, which has no keys.
     """
 
     item: Shape
@@ -79,7 +79,7 @@ class Each:
 class Choices:
     """Describes a measured list whose items come from a fixed set of words, such as the kinds of a pod's events.
 
-    ``names`` has those words. `lab plan` reports any other word that CLAIM.md looks for in the list as a mistake.
+    ``names`` has the possible words. If a prediction in CLAIM.md tests for any other word, `lab plan` reports a typo.
     """
 
     kind: str
@@ -90,19 +90,19 @@ class Choices:
 class PodNames:
     """Marks a result as a list of pod names, such as the list of evicted pods.
 
-    `lab plan` then reports an error if CLAIM.md looks for a pod in that list that the experiment does not have.
-    ``depth`` is 1 for a list of names, and 2 for a list of such lists.
+    If a prediction in CLAIM.md compares that list with an unknown pod name, `lab plan` reports a typo. ``depth`` is 1
+    for a list of names, and 2 for a list of such lists.
     """
 
     depth: int = 1
     has_containers: bool = False
-    """True if this list of results names containers, such as ``web/proxy``, instead of pods, such as ``web``."""
+    """True if the items are container names, such as ``web/proxy``, instead of pod names, such as ``web``."""
 
 
 class RecordShape(dict[str, "Shape"]):
-    """A dictionary whose keys are the names of measured values, so that `lab plan` can find typos in CLAIM.md.
+    """The names that a record's values have in CLAIM.md, such as ``peak_mib``, as the keys of a dictionary.
 
-    For example, the key ``peak_mib`` allows ``pods['web'].peak_mib``.
+    `lab plan` reports any other name in a prediction as a typo.
     """
 
     def __init__(self) -> None:
@@ -210,20 +210,24 @@ class Declaration(ABC, Generic[T]):
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
         """Add the measured values of ``item``, such as a pod, to the data against which CLAIM.md is checked.
 
-        Each pod has two dictionaries of values, and CLAIM.md can read both by name. Values go into ``extras`` instead
-        of ``listed`` if a comparison of whole pods, such as ``pods['web'] == pods['db']``, should ignore them.
+        That data consists of two dictionaries, ``listed`` and ``extras``. A prediction can use a value from either. But
+        if it compares whole pods, as in ``pods['web'] == pods['db']``, only ``listed`` counts.
         """
 
     @abstractmethod
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
-        """Yield the values of ``item`` as rows for tables, `lab export` and `lab diff`."""
+        """Yield a report row for each declared value of ``item``, a measured object such as a pod.
+
+        ``place`` has the pod name and repetition with which to label the rows.
+        """
 
     @abstractmethod
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that CLAIM.md may use for the declared values, so that `lab plan` can find typos.
+        """Return the names that predictions in CLAIM.md can use for the declared values, so that typos can be found.
 
-        The names form a tree with None at its leaves: ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. ``keys``
-        lists the experiment's pods and similar things, as in ``{"pod": ["web", "db"]}``.
+        The names form a tree with None at its leaves: ``{"cgroup": {"cpu_weight": None}}`` allows
+        ``cgroup.cpu_weight``. ``keys`` has the names of the experiment's pods, containers and so on, as in
+        ``{"pod": ["web", "db"]}``.
         """
 
 
@@ -232,11 +236,11 @@ class Declaration(ABC, Generic[T]):
 class Record(Generic[T]):
     """Declares the values that a stage measures for each pod, each container or a similar item.
 
-    * ``listed``: the main values. CLAIM.md reads them by name, as in ``pods['web'].peak_mib``.
-    * ``extras``: further values. CLAIM.md reads them in the same way, but ``pods['web'] == pods['db']`` ignores them.
-    * ``locate``: a function that labels the item's rows in reports, for example with the pod's name.
+    ``listed`` and ``extras`` both declare fields that a prediction in CLAIM.md can use, as in ``pods['web'].peak_mib``.
+    A comparison of whole pods, such as ``pods['web'] == pods['db']``, covers only the fields in ``listed``. So declare
+    any new field in ``extras``, where it cannot change the verdict of an existing comparison.
 
-    Put a new value in ``extras``. In ``listed``, it could make two pods unequal, and so change an existing verdict.
+    ``locate`` labels the item's rows in reports, for example with the pod's name.
     """
 
     listed: Sequence[Declaration[T]]
@@ -244,7 +248,7 @@ class Record(Generic[T]):
     locate: Callable[[Place, Any, T], Place] = lambda place, key, item: place
 
     def build_view(self, item: T) -> dict[str, Any]:
-        """Return the values of ``item`` as a claim in CLAIM.md reads them, such as ``{"peak_mib": 180}``."""
+        """Return the values of ``item`` by name, such as ``{"peak_mib": 180}``, for checking against CLAIM.md."""
         listed: dict[str, Any] = {}
         extras: dict[str, Any] = {}
         self.add_to_view(item, listed, extras)
@@ -253,7 +257,7 @@ class Record(Generic[T]):
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
         """Add the measured values of ``item``, such as a pod, to the data against which CLAIM.md is checked.
 
-        The main values go into ``listed``. Values that are to be ignored when two pods are compared go into ``extras``.
+        See :meth:`Declaration.add_to_view` for the two dictionaries.
         """
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
@@ -297,10 +301,9 @@ class Record(Generic[T]):
         return Record(kept, locate=self.locate)
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
-        """Return the names that CLAIM.md may use for this record's values, so that `lab plan` can find typos.
+        """Return the names that predictions in CLAIM.md can use for this record's values, so that typos can be found.
 
-        The names form a tree with None at its leaves: ``{"peak_mib": None}`` allows ``pods['web'].peak_mib``. ``keys``
-        lists the experiment's pods and similar things, as in ``{"pod": ["web", "db"]}``.
+        The result has the form that :meth:`Declaration.describe` explains.
         """
         shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
@@ -330,10 +333,10 @@ class Field(Declaration[T]):
     source: Callable[[T], RawLine] = lambda item: ""
     _: KW_ONLY
     quantity: str | Callable[[T], str] | None = None
-    """The name of the value in reports, such as ``cpu.weight``. The default is ``name``.
+    """The label of the value in reports, such as "cpu.weight". By default, reports use the field's ``name``.
 
-    For a value of the container ``app``, reports turn that string into "container app cpu.weight". To control the whole
-    name, pass a function instead of a string.
+    Reports put the value's container in front of the label, as in "container app cpu.weight". To prevent that, pass a
+    function that returns the complete label.
     """
     unit: str = ""
     rule: Rule = EXACT
@@ -528,8 +531,8 @@ class Collection(Declaration[T]):
     >>> Record([pods]).build_view({"pods": {"web": {"peak": 180}, "db": {"peak": 95}}})
     {'pods': {'web': {'peak_mib': 180}, 'db': {'peak_mib': 95}}}
 
-    Without a ``kind``, CLAIM.md gets a list instead of a mapping. With an empty ``name``, it gets nothing, and the
-    values appear only in reports.
+    ``kind`` says what the keys are. Without it, the keys are dropped and ``pods`` is a list. If the first argument is
+    empty, predictions cannot use the values, which then appear only in reports.
     """
 
     name: str

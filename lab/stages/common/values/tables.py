@@ -157,7 +157,7 @@ class Table:
 
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:
-        """Return a table about the conditions of a measurement, with a row for each key of ``texts``."""
+        """Return a table of diagnostics, with a row for each item of ``texts``, like "valid windows: 6 of 6"."""
         entries = [Entry((name,), text) for name, text in texts.items()]
         return cls(("Diagnostic",), entries, section="diagnostics")
 
