@@ -86,10 +86,10 @@ def contrast(first: Reading, second: Reading, experiment: Experiment) -> Contras
 
 
 def list_other_causes(first: Reading, second: Reading, experiment: Experiment) -> list[str]:
-    """Return the causes other than Kubernetes that could explain why two stored measurements differ.
+    """Return the differences, other than Kubernetes, that could explain why two stored measurements disagree.
 
-    Each cause is a text such as ``containerd (2.1.9 / 2.2.0)``. Unlike :func:`contrast`, this function ignores how many
-    nodes ran in parallel.
+    Each is a text such as ``containerd (2.1.9 / 2.2.0)``. Unlike :func:`contrast`, this function leaves out
+    disturbances, warnings, and how many nodes ran in parallel.
     """
     differences = contrast(first, second, experiment)
     return replace(differences, circumstances=tuple(_format_software(first, second))).list_differences()

@@ -51,7 +51,7 @@ class ResultGrid(Generic[Stored]):
 
     * ``chosen``: reports show it
     * ``replaced``: reports show another measurement instead, usually a newer one
-    * ``set_aside``: it ships with the lab, but is hidden because the user's results have other manifests or flags
+    * ``set_aside``: it ships with the lab, but is hidden because it does not match the user's files, flags or results
     * ``invalid``: it does not count, for example because the run used ``--quick``
     * ``unknown``: this release of the lab does not have its stage
 

@@ -39,7 +39,7 @@ An eviction can raise that count without any restart, so later revisions correct
 _LAST_WITH_ONLY_SNAPSHOTS = 7
 """The last revision of the lab's measuring method that read a pod's status only after each step of an experiment.
 
-Later revisions watch the pods continuously, and so do not miss a brief change.
+That method could miss a brief change. Later revisions also use a watch on the pods.
 """
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 

@@ -29,8 +29,7 @@ def is_reference(record: JSON) -> bool:
 def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
     """For a measurement that is known to be damaged, return whether it ships with the lab or is the user's own.
 
-    The run ID in its ``stamp.json`` decides. If that file is unreadable, a folder below ``_reference/`` counts as
-    shipped.
+    Its ``stamp.json`` decides. If that file is unreadable, a folder below ``_reference/`` counts as shipped.
     """
     try:
         return is_reference(json.loads(read_stamp()))

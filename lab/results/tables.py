@@ -111,8 +111,8 @@ class StageTable:
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a 12-character hash of a measurement's inputs, such as manifests and node scripts.
 
-        If the lab has changed its method since this table was measured, the hash includes that change. An outdated
-        result and a new one then have different hashes, even if their files are the same.
+        The lab may since have changed its method in a way that affects these results. The hash then includes that
+        change, so it differs from the hash of a new result even if the files are the same.
         """
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 

@@ -52,7 +52,7 @@ It is long enough to ignore the short bursts of the run's own control plane and 
 """
 FULL_SHARE = 0.95
 FULL_S = 60.0
-"""A pinned virtual machine gets all host cores back after it has saturated its one core for this many seconds.
+"""A virtual machine is unpinned from its one host core after it has saturated that core for this many seconds.
 
 That must happen well before the lab's wait for pods to start times out.
 """

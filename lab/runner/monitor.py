@@ -38,7 +38,7 @@ def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
 
     The answer is True in any of these cases:
 
-    * The stage measures such competition, as ``cpu`` does.
+    * The stage sets ``quiet``. Stages such as ``cpu`` do that to measure the pods' competition without interference.
     * The experiment sets ``contention``.
     * A container runs a busy loop.
     """

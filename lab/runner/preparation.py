@@ -37,9 +37,9 @@ class Images(Protocol):
 class Preparation(Protocol):
     """The extra work that a user's own pods need, beyond creating them.
 
-    An implementation fetches the pods' container images, and masks Secret values in output. It denies the pods access
-    to the node, such as hostPath volumes. Because the lab edits pods before running them, it also checks in a dry run
-    that the API server admits each unedited pod.
+    An implementation fetches the pods' container images, and masks Secret values in output. With ``--real-images``, it
+    refuses pods that ask for access to the node, such as a hostPath volume. Because the lab edits pods before running
+    them, it also checks in a dry run that the API server admits each unedited pod.
     """
 
     def validate(self, experiment: Experiment) -> None:

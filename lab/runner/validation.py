@@ -73,8 +73,8 @@ def require_releases(plan: Plan, lab: Lab) -> None:
 def _probe_unknown_releases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, DownloadError]:
     """Check that the Kubernetes releases of a run can be downloaded, and return any errors by version.
 
-    This covers the version of ``cell`` and any version to which the experiment upgrades the cluster. Releases in the
-    lab's built-in list are skipped.
+    This covers the version of ``cell`` and any version to which the experiment upgrades the cluster. Releases that the
+    lab already knows to exist are skipped.
     """
     targets = [cell]
     if any(stage.name == "steps" for stage in plan.stages):

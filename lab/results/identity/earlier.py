@@ -130,9 +130,9 @@ def _update_replaced_loads(
 ) -> dict[str, Any]:
     """Return new manifest hashes for an old cpu measurement, so that its unedited pods do not look edited.
 
-    The cpu stage used to ignore the number of busy processes that the user had set for a pod. It now honours that
-    number, so an unedited pod can have another command and hash. The result is empty if any file in ``manifests/`` is
-    known to have changed.
+    The cpu stage used to ignore the load that the user had set for a pod, such as its number of busy processes. It now
+    runs that load, so an unedited pod can have another command and hash. The result is empty if any file in
+    ``manifests/`` is known to have changed.
     """
     if not _predates_written_loads(attempt) or not may_have_same_sources(attempt, experiment):
         return {}
@@ -148,8 +148,8 @@ def _update_replaced_loads(
 def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:
     """Return the stored hashes of only those manifests that are rendered from Jinja templates.
 
-    A template can include files from outside the experiment. An unchanged ``manifests/`` folder therefore does not
-    prove that such a manifest is unchanged.
+    A template, or a file that it includes, can lie outside the experiment. An unchanged ``manifests/`` folder therefore
+    does not prove that such a manifest is unchanged.
     """
     digests = {}
     for name, case in experiment.cases.items():

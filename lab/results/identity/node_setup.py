@@ -1,8 +1,8 @@
 """The node setup: which build of the lab's kernel a node ran, and whether the node had kube-proxy and CoreDNS.
 
 The user chooses neither, but both can affect a measurement. Kubernetes versions that were measured with different
-setups therefore get separate tables. If the same version was measured twice, reports show the newer result, whatever
-its setup.
+setups therefore get separate tables. If a version is measured again with the same files and flags, the newer result
+replaces the older one, whatever its setup.
 """
 
 from __future__ import annotations

@@ -33,9 +33,9 @@ REVISION = "revision"
 The revision is a counter that increases when the lab changes how it measures.
 """
 FIRST_WITH_WRITTEN_LOADS = 10
-"""The first revision of the lab's measuring method whose cpu stage honours the ``busy`` written in cases.toml.
+"""The first revision of the lab's measuring method whose cpu stage runs the load that is written in cases.toml.
 
-``busy`` is the number of busy processes in a pod.
+A pod's load is, for example, its number of busy processes or the memory that it allocates.
 """
 FIRST_WITH_STEADY_FILES = 10
 """The first revision of the lab's measuring method that waits for a steady working set before it causes evictions.
@@ -97,7 +97,7 @@ def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether a stored measurement set a feature gate for all components, which includes the control plane.
+    """Return whether a stored measurement set a feature gate that applies to the whole control plane.
 
     For example, ``NAME=false`` counts, but ``NAME=false@kubelet`` does not. The gate can come from the command line, or
     from a step that upgrades the API server.
@@ -200,9 +200,10 @@ def _had_foreign_policy(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _had_load_replaced(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old cpu measurement ignored the number of busy processes that the user had set for a pod.
+    """Return whether an old cpu measurement ignored the load that the user had set for a pod.
 
-    Earlier releases of the lab always ran exactly one busy process in each measured pod.
+    A load is, for example, a number of busy processes or an amount of memory to allocate. Earlier releases of the lab
+    always ran just one busy process in each measured pod.
     """
     if attempt.stage != "cpu" or experiment.load_error:
         return False
@@ -235,7 +236,7 @@ def _had_higher_target(attempt: Attempt, experiment: Experiment) -> bool:
 
 
 def _did_not_wait_for_files(attempt: Attempt, experiment: Experiment) -> bool:
-    """Return whether an old eviction measurement began before the working set of a file-writing pod was steady.
+    """Return whether an old eviction measurement failed to wait for the working set of a file-writing pod to settle.
 
     The page cache of the pod's files may not yet have counted towards that working set.
     """

@@ -65,14 +65,15 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """True for results from old releases of the lab, which ignored CPU steal time. Their verdicts must not change now.
+    """True for old results, from releases of the lab that did not check whether CPU steal time could decide a verdict.
 
-    If steal time could have decided such a verdict, the verdict gets a warning instead of becoming UNKNOWN.
+    Their verdicts must not change now. A doubtful one therefore gets a warning instead of becoming UNKNOWN.
     """
     is_severe: bool = False
-    """Whether the disturbance, such as CPU steal time, was so large that all verdicts of the stage get a warning.
+    """Whether the disturbance is so serious that all verdicts of the stage get a warning.
 
-    A smaller disturbance affects only the verdicts that it could have changed.
+    An example is much more CPU steal time for one pod than for another. A milder disturbance affects only the verdicts
+    that it could have changed.
     """
 
 

@@ -31,8 +31,8 @@ class Addition:
     evictions: int = 0
     """The number of pods that are evicted because the lab fills the node's memory on purpose.
 
-    The prediction "web is evicted" is bound to hold, so it gets a warning that the lab caused the result. A prediction
-    that names all evicted pods is about their order, which the kubelet decides. It gets no such warning.
+    The prediction "web is evicted" gets a warning that the lab itself caused the eviction. A prediction that gives a
+    list of at least this many pods tests their order, which the kubelet decides. It gets no such warning.
     """
 
 

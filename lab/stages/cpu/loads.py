@@ -28,7 +28,8 @@ By default, that number grows with the node's CPUs. A fixed number is therefore 
 class Demand:
     """How many busy processes the measured pod (``target``) and the competing pod (``neighbour``) must run.
 
-    A CPU measurement is invalid if a pod runs fewer. The default values are those of old releases of the lab.
+    A CPU measurement is invalid if a pod runs fewer. Do not change the defaults: old results did not store these
+    numbers, and are checked against the defaults.
     """
 
     target: int = 1

@@ -54,9 +54,9 @@ class Shares:
 
     @property
     def max_steal_difference(self) -> float | None:
-        """By how much CPU steal time may differ between the measurements of two pods before the verdicts get a warning.
+        """The tolerance for unequal CPU steal time that was stored with this result, or None if none was stored.
 
-        For example, 0.1 means ten percentage points. The value is None for old results, which did not store this limit.
+        The lab uses the value only to recognise old results, which lack it. Warnings use ``MAX_STEAL_DIFFERENCE``.
         """
         limits = (window.usage.max_steal_difference for window in self.windows if window.usage)
         return next(limits, None)

@@ -240,9 +240,10 @@ def _describe_invalid(shares: Shares) -> str:
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """Plot the CPU cores that each pod received, with a row per Kubernetes version and a point per repetition.
+    """Plot the CPU cores that each pod received, with a point for each repetition.
 
-    Dashed lines mark the CPU requests. The last pod's usage relative to the baseline pod is written on the right.
+    Each combination of Kubernetes version and feature gates gets a row. Dashed lines mark the CPU requests. The last
+    pod's usage relative to the baseline pod is written on the right.
     """
     cells = [shares for _, shares in columns]
     names: list[str] = []

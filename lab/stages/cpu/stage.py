@@ -57,9 +57,9 @@ from lab.stages.cpu.window import (
 )
 
 TRIES = 3
-"""The stage gives up after this many invalid measurements of one pod in one repetition.
+"""The maximum number of tries at measuring one pod in one repetition.
 
-Measurements that unrelated programs on the host have disturbed are not counted.
+A try that fails because of load on the host, such as unrelated programs, does not count towards this number.
 """
 LOWEST_STEAL_LIMIT = 0.2
 """On a large node, a measurement is invalid if more than this fraction of the CPU time was steal time.
@@ -111,10 +111,10 @@ class WindowResult:
 
 @dataclass(slots=True)
 class Turn:
-    """The task of measuring one pod in one repetition. An invalid measurement is tried again.
+    """The task of measuring one pod in one repetition, which can take several tries.
 
-    ``tries`` counts all tries so far. ``failures`` counts the unsuccessful ones, except those that failed because the
-    machine was busy. The stage gives up after three failures.
+    ``tries`` counts all tries so far. ``failures`` counts the tries that were invalid or had too much more steal time
+    than another pod's; it is limited to ``TRIES``. A try that fails because the host is busy is not a failure.
     """
 
     repetition: int
@@ -302,7 +302,8 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
 def _measure_turn(ctx: StageContext, turn: Turn, neighbour: RunningPod, done: float) -> WindowResult:
     """Start a pod, measure its CPU usage once, save the output and request the pod's deletion.
 
-    The returned outcome says only whether the measurement is valid. ``done`` is the stage's progress, from 0 to 1.
+    The returned outcome says whether the measurement is valid, but does not include the CPU usage. ``done`` is the
+    stage's progress, from 0 to 1.
     """
     turn.tries += 1
     is_first = turn.tries == 1

@@ -97,8 +97,8 @@ def parse(raw: Raw) -> Evictions:
 def explain_missing(evictions: Evictions) -> str:
     """Return why some results of the eviction stage are unknown, or an empty string if there is no known reason.
 
-    The reason is the first error that was recorded, such as an incomplete kubelet log. If there was no error, the
-    reason may be that the pods were too similar to show how the kubelet ranks them.
+    The reason is the main error of the first repetition that had one, such as an incomplete kubelet log. If there was
+    no error, the reason may be that the pods were too similar to show how the kubelet ranks them.
     """
     for entry in evictions.repetitions:
         if entry.problems:

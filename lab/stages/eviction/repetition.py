@@ -30,9 +30,9 @@ HELD_MIB = 100
 The lab checks the median of the samples after the first eviction.
 """
 LEAST_DISTANCE_MIB = 2
-"""The lab trusts an eviction order only if the scores of any two pods differ by at least this much.
+"""The lab infers the kubelet's ranking rule only if the scores of any two pods differ by at least this much.
 
-A pod's score is its memory usage minus its request.
+A pod's score is its memory usage minus its request. The observed eviction order is reported in any case.
 """
 DRIFT_MIB = 12
 """The most that a pod's working set may change before its eviction.
@@ -503,7 +503,7 @@ def _judge_critical_pods(
 ) -> bool | None:
     """Return whether the kubelet always ranked the system's critical pods last for eviction; None if unknown.
 
-    The user's own pods do not count as system pods here, even if they have a critical priority.
+    If one of the user's own pods has a critical priority, it may be ranked anywhere.
     """
     ignored = critical.intersection(names)
     remaining = []

@@ -89,7 +89,7 @@ def find_moves(stage: StagePods, experiment: Experiment) -> Moves:
 
     * Its LimitRange moves with it, and maps to ``("lab",)``.
     * Its ConfigMap is needed in both places, and maps to ``("kube-system", "lab")``.
-    * A quota that concerns none of the stage's pods is not created, and maps to ``()``.
+    * A LimitRange of the namespace ``shop``, which has no pod in this stage, is not created. It maps to ``()``.
     """
     return {**find_policy_moves(stage, experiment), **find_copies(stage, experiment)}
 
@@ -129,7 +129,8 @@ def format_moves(case: str, moves: Moves) -> str:
     """Return a YAML comment, such as ``# LimitRange: lab``, for each object that the lab creates in another namespace.
 
     The comment is hashed with the manifest, so that reports do not mix results from before and after a change of
-    namespace. ``case`` is the manifest's name in the experiment.
+    namespace. An object that is not created at all gets ``# LimitRange: None``. ``case`` is the manifest's name in the
+    experiment.
     """
     lines = []
     for obj, namespaces in moves.items():
@@ -237,8 +238,8 @@ def _advise(stage: StagePods, experiment: Experiment, pods: Sequence[ResidentPod
 def validate(stage: StagePods, experiment: Experiment) -> None:
     """Raise UsageError if a stage's pods cannot share one namespace, as the lab requires, without changing the result.
 
-    For example, the user has a LimitRange in the namespace ``shop`` and a pod in the namespace ``blog``. In a shared
-    namespace, that pod would get the LimitRange's defaults. Similarly, a pod could mount a ConfigMap of kube-system
+    For example, the user has a pod and a LimitRange in the namespace ``shop``, and another pod in ``blog``. In a shared
+    namespace, both pods would get the LimitRange's defaults. Similarly, a pod could mount a ConfigMap of kube-system
     that it could not mount in a real cluster.
     """
     if conflict := explain_conflict(stage, experiment):

@@ -20,7 +20,7 @@ _POD_PREFIXES = ("requests.", "limits.", "hugepages-")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quota:
-    """A ResourceQuota after the lab has created every replica of the user's workloads.
+    """A ResourceQuota after the lab has tried to create the replicas of the user's workloads.
 
     ``used`` covers only pods and their PVCs.
     """
@@ -61,7 +61,7 @@ class RolloutResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuotaNamespace:
-    """What `lab try` found in one namespace: its pods, its ResourceQuotas, and the outcome of each rollout."""
+    """The result of `lab try` for one namespace: the submitted pods, the ResourceQuotas, and whether rollouts fit."""
 
     pods: list[str]
     quotas: list[Quota]

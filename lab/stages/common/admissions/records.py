@@ -200,7 +200,7 @@ def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
 def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
     """Group the descriptions of the lab's changes by the pods that they apply to.
 
-    For example, a change that the lab made to both ``web`` and ``db`` goes under the key ``Substituted in web, db:``.
+    The keys are titles such as ``Substituted in web, db:`` or ``Substituted in all pods:``.
     """
     pods_by_line: dict[str, list[str]] = {}
     for name, lines in by_pod.items():

@@ -10,7 +10,7 @@ from typing import Any, Literal
 Labels = Mapping[str, str]
 """The label that reports show for each pod, by pod name. Reports list the pods in the order of this mapping."""
 Columns = Sequence[tuple[str, Any]]
-"""The data for a stage's plot: a pair ``(label, parsed results)`` for each Kubernetes version that is plotted."""
+"""The data for a stage's plot: a pair ``(label, parsed results)`` per Kubernetes version and set of feature gates."""
 Tone = Literal["good", "bad", "bad-if-changed", ""]
 """How reports highlight a value in a table.
 
