@@ -89,7 +89,10 @@ class Reading(Attempt):
     problem: str
     judgements: tuple[Judgement, ...]
     claims_assumed: bool = False
-    """Whether the lab only assumes that the claims in CLAIM.md predate this measurement, because nothing proves it."""
+    """True if there is no proof that the predictions in CLAIM.md were written before this measurement.
+
+    A prediction gets a verdict only if it was written first. In this case, the lab assumes that it was.
+    """
     cause: str = ""
     has_later_claims: bool = False
 

@@ -15,9 +15,10 @@ from lab.core.model import JSON
 FOLDER = "_reference"
 """The subfolder of ``results/`` with the results that ship with the lab. No command writes there."""
 IMPORTED = "copy_of_shipped"
-"""The key in ``stamp.json`` that marks an imported measurement as one that ships with the lab, not the user's own.
+"""The key in ``stamp.json`` that marks a copy of a shipped measurement, so that it does not count as the user's own.
 
-The run ID normally shows this, but an import from another results folder can change the run ID.
+The lab normally recognises a shipped measurement by finding its run ID in ``shipped_runs.txt``. That fails for a copy
+that got a new run ID when it was imported from another results folder.
 """
 
 

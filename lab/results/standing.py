@@ -25,7 +25,7 @@ class State(StrEnum):
     """
 
     ELSEWHERE = "elsewhere"
-    """The stage has no result on this type of node, but the lab does not ask for one.
+    """The stage has no result on this type of node, but that does not count as missing.
 
     Another type of node already has a result for this Kubernetes version, or will get one in the next run.
     """
@@ -41,7 +41,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standing:
-    """The state of one stage on one Kubernetes version, such as CURRENT, and the stored measurement if there is one."""
+    """The state (such as CURRENT) of one stage on one Kubernetes version, with its stored measurement, if any."""
 
     kind: Facts = ()
     """The type of node to which this state applies, such as ``(("provider", "local"), ("vcpus", "2"))``.
@@ -80,7 +80,7 @@ class Standing:
 def assess(attempt: Reading, identity: Identity, difference: IdentityDifference) -> Standing:
     """Decide whether a stored measurement is up to date, and whether it needs a new run.
 
-    ``identity`` has the measurement's inputs and node. ``difference`` says how those differ from a new run's.
+    ``identity`` has the measurement's inputs and node. ``difference`` lists what a new run would do differently.
     """
     has_other_release = bool(difference.release or difference.setup)
     if difference.inputs:

@@ -123,9 +123,9 @@ class Group:
 
     ``facts`` describes that type, as in ``{"provider": "local", "vcpus": "2"}``.
 
-    One type of node can have further groups. For example, an old release of the lab measured some Kubernetes versions
-    in a way that is not comparable with today's. Those results form a second group. Its ``main_tables`` are the tables
-    of the first group, so that a report can say how the two differ.
+    Each type of node has a *main* group. Results that are not comparable with it, such as those of an old release of
+    the lab, form *secondary* groups. A secondary group keeps the main group's tables in ``main_tables``, so that a
+    report can say how the two differ.
     """
 
     facts: Mapping[str, str]
@@ -152,18 +152,17 @@ class Group:
 
     @property
     def is_superseded(self) -> bool:
-        """Whether another group of tables for the same type of node comes first, so that reports show this one later.
+        """Whether this is a secondary group: the main results for its type of node are in another group.
 
-        For example, this group comes from an old release of the lab, and the first group has the results of today's
-        release.
+        For example, this group comes from an old release of the lab, and the main group comes from today's release.
         """
         return bool(self.main_tables)
 
     @property
     def is_of_other_release(self) -> bool:
-        """Whether these tables are separate from the main results because another release of the lab measured them.
+        """Whether this secondary group of tables was measured by another release of the lab than the main group.
 
-        If False, they are separate because of a different node setup, such as another kernel build.
+        If not, the two groups differ in their node setup, such as the kernel build.
         """
         for stage, table in self.tables.items():
             main = self.main_tables[stage]
@@ -172,7 +171,7 @@ class Group:
         return False
 
     def describe_other_setup(self) -> list[str]:
-        """For a second group of tables: return sentences that say how its nodes differed from those of the first group.
+        """Return sentences that say how the nodes of this secondary group differed from the nodes of the main group.
 
         For example, one group may have been measured with kube-proxy and CoreDNS, and the other without.
         """

@@ -329,10 +329,11 @@ def _plan_additions(experiment: Experiment) -> list[Addition]:
 
 
 def _read_additions(raw: Raw, answers: QuotaAnswers) -> list[Addition]:
-    """Return the pods whose admission may have changed because the lab added its quota against BestEffort pods.
+    """Return an Addition that names the pods whose admission the lab's own quota may have changed, or an empty list.
 
-    The result has the pods that this quota refused. If the user's own quota was nearly full, it also has the pods that
-    were submitted later, because one of them may have taken the place of a refused pod.
+    It names the pods that the lab's quota refused for being BestEffort. A refused pod leaves a slot free in the user's
+    quota on the number of pods, which another pod can take. So if that quota had too few slots left, the Addition also
+    names all pods that were submitted after the first refusal.
     """
     plan = _read_plan(raw)
     is_added = plan.get("default_quota", True) and answers.quotas.get(DEFAULT_QUOTA) == DEFAULT_SPEC

@@ -46,7 +46,7 @@ EVICTION_STAGES = ("eviction", "eviction-priority")
 FILE_LOADS = ("dd of=/file ", "echo lab-write done")
 """Substrings that identify the command of a container that writes files.
 
-They are used to find old eviction results in which the lab should have waited for such a container.
+They are used to find old eviction results that did not wait until such a container's working set was steady.
 """
 
 

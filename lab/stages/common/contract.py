@@ -65,9 +65,9 @@ class Disturbance(Generic[ObservationT]):
     remedy: str
     alternatives: Sequence[ObservationT]
     keeps_verdicts: bool = False
-    """True for old results, from releases of the lab that did not check whether CPU steal time could decide a verdict.
+    """True for results from old releases of the lab, whose verdicts must not change now.
 
-    Their verdicts must not change now. A doubtful one therefore gets a warning instead of becoming UNKNOWN.
+    If a claim passes on some of the ``alternatives`` and fails on others, it then gets a warning instead of UNKNOWN.
     """
     is_severe: bool = False
     """Whether the disturbance is so serious that all verdicts of the stage get a warning.

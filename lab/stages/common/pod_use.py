@@ -113,9 +113,9 @@ class PodUse:
     A step is an entry of ``[[steps]]`` in cases.toml. An example of a reason is "it had been deleted".
     """
     plan_additions: Callable[[Experiment], Sequence[Addition]] = lambda experiment: ()
-    """Returns the things that the lab will add to the user's experiment and that affect results, like a default quota.
+    """Returns the lab's own additions to the experiment, such as its default quota, that will affect measured values.
 
-    `lab plan` warns if a prediction in CLAIM.md uses an affected result.
+    `lab plan` warns if a prediction in CLAIM.md uses such a value.
     """
     read_additions: Callable[[Raw, Any], Sequence[Addition]] = lambda raw, observation: ()
     """Returns what the lab had added to the experiment, such as a default quota, when a stored result was measured.

@@ -21,9 +21,9 @@ UNEVEN_SHARE = 0.1
 For example, if the node has 20 % steal time, a pod is assumed to have 18 % to 22 %.
 """
 LEAST_MARGIN = 0.002
-"""The lab's estimate of a pod's CPU usage without steal time is uncertain by at least this fraction of the estimate.
+"""The minimum relative margin of error when the lab corrects a pod's CPU usage for steal time.
 
-That covers rounding in the kernel's counters.
+It covers rounding in the kernel's counters.
 """
 NOTABLE_STEAL = 0.05
 """Reports mention CPU steal time beside the pods' CPU usage if it reaches this fraction."""

@@ -126,11 +126,11 @@ def _place(objects: Sequence[ResidentObject], stage: StagePods, experiment: Expe
 
 
 def format_moves(case: str, moves: Moves) -> str:
-    """Return a YAML comment, such as ``# LimitRange: lab``, for each object that the lab creates in another namespace.
+    """Return a YAML comment for each object of a manifest that the lab moves to another namespace or leaves out.
 
-    The comment is hashed with the manifest, so that reports do not mix results from before and after a change of
-    namespace. An object that is not created at all gets ``# LimitRange: None``. ``case`` is the manifest's name in the
-    experiment.
+    ``# LimitRange: lab`` means that the LimitRange moves to the namespace ``lab``, and ``# LimitRange: None`` means
+    that it is left out. The comments are hashed with the manifest, so that reports do not mix results from before and
+    after a change of namespace. ``case`` is the manifest's name in the experiment.
     """
     lines = []
     for obj, namespaces in moves.items():

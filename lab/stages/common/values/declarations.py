@@ -255,9 +255,10 @@ class Record(Generic[T]):
         return Extended(listed, extras) if extras else listed
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
-        """Add the measured values of ``item``, such as a pod, to the data against which CLAIM.md is checked.
+        """Add the measured values of ``item``, such as a pod, to ``listed`` and ``extras``, by field name.
 
-        See :meth:`Declaration.add_to_view` for the two dictionaries.
+        The predictions in CLAIM.md are checked against these two dictionaries, which match the record's two lists of
+        fields.
         """
         for declaration in self.listed:
             declaration.add_to_view(item, listed, extras)
