@@ -28,7 +28,7 @@ def is_reference(record: JSON) -> bool:
 
 
 def is_damaged_reference(path: Path, read_stamp: Callable[[], bytes]) -> bool:
-    """For a measurement that is known to be damaged, return whether it ships with the lab or is the user's own.
+    """For a measurement that is known to be damaged, return whether it ships with the lab.
 
     Its ``stamp.json`` decides. If that file is unreadable, a folder below ``_reference/`` counts as shipped.
     """

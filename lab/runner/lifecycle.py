@@ -282,10 +282,10 @@ def _give_up_node(cause: str, run: CellRun) -> None:
 
 
 def _raise_or_report(error: LabError, run: CellRun) -> None:
-    """Handle an ``error`` from preparing a node to stay running after the run (``--keep``): raise it, or print it.
+    """Raise or print an ``error`` that occurred while the lab prepared a node to stay running (``--keep``).
 
-    It is only printed if an earlier error, such as a failed installation, has already ended the work on this node. That
-    way it does not hide the earlier error.
+    The error is printed instead of raised if an earlier one, such as a failed installation, has already ended the work
+    on this node. That way it does not hide the earlier error.
     """
     if not run.has_aborted:
         raise error

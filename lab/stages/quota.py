@@ -316,8 +316,8 @@ def notes(answers: QuotaAnswers, labels: Labels) -> list[str]:
 def _plan_additions(experiment: Experiment) -> list[Addition]:
     """Predict which pods will be refused by the lab's own quota, which forbids BestEffort pods.
 
-    `lab plan` warns if a claim in CLAIM.md refers to such a pod. No prediction is made unless the user has a quota too.
-    None is made if the experiment has a LimitRange, which could change the pods' QoS classes.
+    `lab plan` warns if a claim in CLAIM.md refers to such a pod. The result is empty if the user has no quota. It is
+    also empty if the experiment has a LimitRange, which could change the pods' QoS classes.
     """
     specs = [quota.get("spec") for quota in _list_objects(experiment, "ResourceQuota")]
     is_added = _select_default(experiment) and specs[-1:] == [DEFAULT_SPEC] and len(specs) > 1

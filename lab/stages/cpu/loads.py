@@ -20,7 +20,8 @@ from lab.stages.common.other_work.contention import NEIGHBOURS
 WRITTEN_NEIGHBOUR = "neighbour's busy"
 """A marker that is stored with a cpu result if the user has set the number of busy processes in the competing pod.
 
-By default, that number grows with the node's CPUs. A fixed number is therefore another input, even if it is equal.
+By default, that number grows with the node's CPUs. The marker keeps the two kinds of result apart, even if the user's
+number happens to equal the default.
 """
 
 

@@ -113,8 +113,8 @@ class WindowResult:
 class Turn:
     """The task of measuring one pod in one repetition, which can take several tries.
 
-    ``tries`` counts all tries so far. ``failures`` counts the tries that were invalid or had too much more steal time
-    than another pod's; it is limited to ``TRIES``. A try that fails because the host is busy is not a failure.
+    ``tries`` counts all tries so far. ``failures`` counts only those that are limited by ``TRIES``: invalid tries, and
+    valid ones that were repeated because of uneven steal time. A try on a busy host is not a failure.
     """
 
     repetition: int
