@@ -112,9 +112,9 @@ def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab
     ``cluster`` is None if Kubernetes could not be installed. ``limits`` is a sentence on what the cluster lacks.
     """
     if cluster is None:
-        lines = [f"{cell.label} is kept for eight hours, as it was when the installation failed."]
+        lines = [f"{cell.label} is kept until you delete it, as it was when the installation failed."]
     else:
-        lines = [f"{cell.label} is kept for eight hours. The lab's pods are in {_describe_namespaces(lab)}."]
+        lines = [f"{cell.label} is kept until you delete it. The lab's pods are in {_describe_namespaces(lab)}."]
         lines += _describe_access(cluster)
         lines.append(limits)
     if node.explain_hang:
