@@ -204,9 +204,9 @@ def _list_caveats(search: Search, target: Target) -> list[str]:
 def explain_no_limit(search: Search, target: Target) -> str:
     """Return why a container gets no limit, and what to do about it."""
     item = search.targets[target]
-    if item.standing is SearchStatus.OPEN:
+    if item.status is SearchStatus.OPEN:
         return f"the search has not ended after {len(item.trials)} rounds. Try it with fewer pods."
-    if item.standing is SearchStatus.LOWER_BOUND:
+    if item.status is SearchStatus.LOWER_BOUND:
         return _describe_lower_bound(item)
     last = item.trials[-1]
     floor = choice.find_floor(item.trials)
@@ -245,7 +245,7 @@ def _explain_failure(item: LimitSearch, floor: Trial) -> str:
     lowest = min(failures, key=lambda trial: trial.limit_mib)
     limits = dict.fromkeys(describe_limit(trial.limit_mib) for trial in (lowest, floor))
     sentences = [f"{floor.detail.rstrip('. ')}."]
-    if item.standing is SearchStatus.OTHER_PROBLEM or floor.limit_mib == NO_LIMIT:
+    if item.status is SearchStatus.OTHER_PROBLEM or floor.limit_mib == NO_LIMIT:
         extent = "no limit" if floor.limit_mib == NO_LIMIT else "no limit up to that"
         sentences.append(f"It failed {' and '.join(limits)}, so {extent} helps.")
         if item.obstacle and item.obstacle != FULL_NODE:

@@ -54,7 +54,7 @@ def describe_round(search: Search) -> list[str]:
         if len(item.trials) < number:
             continue
         trial = item.trials[-1]
-        if item.standing is SearchStatus.FOUND and target in search.found_before:
+        if item.status is SearchStatus.FOUND and target in search.found_before:
             continue
         result = f"{target.title} {describe_limit(trial.limit_mib)}: {describe_trial(trial)}"
         lines.append(f"round {number}: {result}; {_describe_next(search, target)}")
@@ -63,7 +63,7 @@ def describe_round(search: Search) -> list[str]:
 
 def _describe_next(search: Search, target: Target) -> str:
     item = search.targets[target]
-    if item.standing is SearchStatus.FOUND:
+    if item.status is SearchStatus.FOUND:
         return "keeping that"
     if item.is_given_up or not search.needs_round:
         return "giving up"

@@ -69,9 +69,9 @@ class Search:
         """Whether a limit is still open, and the number of rounds allows another."""
         return bool(self.select(SearchStatus.OPEN)) and len(self.rounds) < MOST_ROUNDS
 
-    def select(self, *standings: SearchStatus) -> list[Target]:
-        """Return the targets with these standings."""
-        return [target for target, item in self.targets.items() if item.standing in standings]
+    def select(self, *statuses: SearchStatus) -> list[Target]:
+        """Return the targets with these statuses."""
+        return [target for target, item in self.targets.items() if item.status in statuses]
 
     def list_related(self, target: Target) -> list[Target]:
         """Return the targets on which one may depend. Pods find each other only through Services."""
@@ -93,7 +93,7 @@ class Search:
         used_mib = {target: self._measure(target) for target in self.targets}
         sharing.assign_limits(self.targets, Room(bounds=self.bounds, first=self.rounds[0], used_mib=used_mib))
         for target in self.select(SearchStatus.OPEN, SearchStatus.FOUND):
-            self.targets[target].standing = SearchStatus.FOUND if self._is_confirmed(target) else SearchStatus.OPEN
+            self.targets[target].status = SearchStatus.FOUND if self._is_confirmed(target) else SearchStatus.OPEN
 
     def _read_trial(self, watch: Round, target: Target) -> Trial:
         has_pod_limit = Target(target.pod, POD_LEVEL) in self.targets
@@ -163,14 +163,14 @@ class Search:
             # The wish stays as it is, so the round is repeated.
             recent = [earlier.outcome for earlier in item.trials[-MOST_STARVED_ROUNDS:]]
             if recent == [TrialOutcome.STARVED] * MOST_STARVED_ROUNDS:
-                item.standing = SearchStatus.OTHER_PROBLEM
+                item.status = SearchStatus.OTHER_PROBLEM
         elif is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
-            item.standing = SearchStatus.OTHER_PROBLEM
+            item.status = SearchStatus.OTHER_PROBLEM
         elif trial.outcome.is_failure and trial.limit_mib == NO_LIMIT:
-            item.standing = SearchStatus.AT_BOUND
+            item.status = SearchStatus.AT_BOUND
             item.obstacle = FULL_NODE
         elif trial.outcome is TrialOutcome.UNSETTLED and not self._extend_duration():
-            item.standing = SearchStatus.LOWER_BOUND
+            item.status = SearchStatus.LOWER_BOUND
         else:
             item.wish = choice.choose_limit(item.trials, self.compute_least(target), self._compute_testable(target))
 

@@ -38,7 +38,7 @@ def assign_limits(searches: Searches, room: Room) -> None:
     """
     limits = {target: item.trials[0].limit_mib for target, item in searches.items()}
     for target, item in searches.items():
-        if item.standing is SearchStatus.LOWER_BOUND:
+        if item.status is SearchStatus.LOWER_BOUND:
             limits[target], _ = room.find_highest(limits, target, item.limit_mib)
     going = [target for target, item in searches.items() if not item.is_given_up and not item.is_waiting]
     going.sort(
@@ -89,5 +89,5 @@ def _grant(
         return written_mib
     if floor_mib < limit_mib < NO_LIMIT:
         return limit_mib
-    item.standing = SearchStatus.AT_BOUND
+    item.status = SearchStatus.AT_BOUND
     return written_mib

@@ -30,7 +30,7 @@ class LimitSearch:
 
     limit_mib: float
     wish: Wish
-    standing: SearchStatus = SearchStatus.OPEN
+    status: SearchStatus = SearchStatus.OPEN
     trials: list[Trial] = field(default_factory=list)
     obstacle: Obstacle | None = None
     is_waiting: bool = False
@@ -39,4 +39,4 @@ class LimitSearch:
     @property
     def is_given_up(self) -> bool:
         """Whether no limit will be recommended."""
-        return self.standing not in (SearchStatus.OPEN, SearchStatus.FOUND)
+        return self.status not in (SearchStatus.OPEN, SearchStatus.FOUND)

@@ -202,7 +202,7 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs:
 
 def _explain_missing_limit(search: Search, target: Target, jobs: Set[str]) -> str | None:
     """Return why a target has no tested limit, or None if it has one."""
-    if search.targets[target].standing is not SearchStatus.FOUND:
+    if search.targets[target].status is not SearchStatus.FOUND:
         return explain_no_limit(search, target)
     unfinished = find_unfinished(search, target, jobs)
     return explain_unfinished(search, target, unfinished) if unfinished else None

@@ -180,7 +180,7 @@ def test_a_container_is_not_blamed_for_being_unready_when_the_round_ends_early()
 def test_a_rejected_pod_is_not_taken_for_one_that_ran_out_of_memory():
     raw = read_rounds("cache", 2)
     raw["round-2-pods-1.json"] = json.dumps({"items": []})
-    assert Search.replay(raw).targets[API].standing is SearchStatus.OTHER_PROBLEM
+    assert Search.replay(raw).targets[API].status is SearchStatus.OTHER_PROBLEM
 
 
 def test_missing_pressure_counters_are_named(show):

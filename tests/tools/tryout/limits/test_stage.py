@@ -504,7 +504,7 @@ def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answe
     assert (code == 0) == (len(search.select(SearchStatus.FOUND)) == len(needs))
     for target, item in search.targets.items():
         need_mib = needs[target.title]
-        if item.standing is not SearchStatus.FOUND:
+        if item.status is not SearchStatus.FOUND:
             assert is_bounded or need_mib == NO_LIMIT
             continue
         results = [outcomes[target.title] for outcomes in node.history]
