@@ -7,11 +7,12 @@ set -e
 
 list_changed() { git -c core.quotePath=false diff --name-only --no-renames "$@"; }
 
-# `git merge --abort` discards all staged changes, so first unstage those that the pull did not bring.
+# `git merge --abort` discards all staged changes, so first unstage the new and edited files that the pull did not bring.
+# Deletions must stay staged: Git may have moved the user's files along with a folder, and the abort moves them back.
 undo_pull() {
   pulled=$(mktemp)
   list_changed HEAD...MERGE_HEAD >"$pulled"
-  list_changed --cached --diff-filter=u | grep -vxFf "$pulled" | while IFS= read -r file; do
+  list_changed --cached --diff-filter=AM | grep -vxFf "$pulled" | while IFS= read -r file; do
     git --literal-pathspecs reset --quiet -- "$file"
   done
   rm "$pulled"

@@ -196,11 +196,12 @@ def test_the_documented_steps_work_after_a_pull_that_stopped_at_a_conflict(clone
 
 @pytest.mark.exhaustive
 def test_the_documented_steps_keep_what_was_staged_to_resolve_a_conflict(clone):
+    draft = clone / "my notes.md"
+    draft.write_text("Committed\n")
     (clone / "results/summary.md").write_text("# Mine\n")
     run_shell(COMMIT, clone)
     attempts = {attempt.path: read_files(attempt.path) for attempt in store_full_run(clone)}
-    draft = clone / "manifests/cases.toml"
-    draft.write_text("# Mine\n" + draft.read_text())
+    draft.write_text("Edited\n")
     run_shell("git restore results/cpu.svg; git pull --no-rebase --no-edit || test -f .git/MERGE_HEAD", clone)
     run_shell("git add -A", clone)
 
@@ -208,7 +209,7 @@ def test_the_documented_steps_keep_what_was_staged_to_resolve_a_conflict(clone):
 
     assert attempts
     assert {path: read_files(path) for path in attempts} == attempts
-    assert draft.read_text().startswith("# Mine\n")
+    assert draft.read_text() == "Edited\n"
 
 
 @pytest.mark.exhaustive
