@@ -19,7 +19,7 @@ from pathlib import Path
 from lab.core.files import write_atomically
 from lab.core.model import LabError, UsageError
 from lab.results import archive, reference
-from lab.results.store import SUMS, Attempt, Store
+from lab.results.store import GITIGNORE, SUMS, Attempt, Store
 
 SHIPPED_RUNS = Path(__file__).parents[1] / "lab/results/shipped_runs.txt"
 RECORDS = "_runs"
@@ -62,8 +62,8 @@ def _read_loose(results: Path, attempts: Sequence[Attempt]) -> dict[str, bytes]:
 
 
 def _remove_packed(results: Path, files: archive.Files) -> None:
-    """Delete the files that the archive has, the .gitignore of their cells, and the folders that are then empty."""
-    ignore_files = {f"{name.partition('/')[0]}/.gitignore" for name in files}
+    """Delete the files that the archive has, the .gitignore of their attempts, and the folders left empty."""
+    ignore_files = [f"{place}/{GITIGNORE}" for place in archive.group_by_attempt(files)]
     for path in filter(Path.is_file, [results / name for name in (*files, *ignore_files)]):
         path.unlink()
         with suppress(OSError):

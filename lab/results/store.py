@@ -2,9 +2,8 @@
 
 ::
 
-    results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS
+    results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS  .gitignore
     results/<cell>/<stage>/claims.json   only for old results, see :mod:`lab.results.migration`
-    results/<cell>/.gitignore        overrides rules such as *.log, so that Git commits every file
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same layout for quick runs, which no summary includes
     results/_reference/...           the same layout for shipped results, see :mod:`lab.results.reference`
@@ -44,24 +43,23 @@ from lab.results import archive, reference
 FORMAT = 3
 """The version of the format in which new measurements are stored. Older formats remain readable."""
 SUMS = "SHA256SUMS"
+GITIGNORE = ".gitignore"
+"""The file in each attempt's folder that makes Git commit the whole attempt.
+
+It is optional, and SHA256SUMS does not list it, because old attempts, archives and some uploads lack it.
+"""
 QUICK_RUN = "a quick run"
 """The reason that reports give for not counting a measurement that was made with ``--quick``."""
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
-_GITIGNORE = """\
+_GITIGNORE_RULES = """\
 # An attempt is unreadable without all of its files, so these lines override rules such as *.log.
 !/.gitignore
-!/*/claims.json
-!/*/[0-9]*/stamp.json
-!/*/[0-9]*/SHA256SUMS
-!/*/[0-9]*/raw/
-!/*/[0-9]*/raw/[A-Za-z0-9]*
-"""
-"""The ``.gitignore`` for a folder such as ``results/upstream-v1.37.1``, which makes Git include all result files.
-
-Do not edit the text. Colleagues with different releases of the lab would then commit different versions of this file,
-and get a merge conflict.
+!/stamp.json
+!/SHA256SUMS
+!/raw/
+!/raw/[A-Za-z0-9]*
 """
 _RESTORE_OR_MOVE = "Restore it from Git, or else move the attempt out of the results folder"
 _RESTORE_ADD_OR_MOVE = (
@@ -99,7 +97,7 @@ class Attempt:
     files: tuple[str, ...] = ()
     """The files that SHA256SUMS lists, such as ``raw/pods.json``, relative to ``path``. All have been verified."""
     stray_files: tuple[str, ...] = ()
-    """Files that SHA256SUMS does not list. They are never read."""
+    """Files that SHA256SUMS does not list, other than ``.gitignore``. They are never read."""
     packed: archive.Files | None = field(default=None, compare=False, repr=False)
     """The contents of the measurement's files if it was read from ``attempts.tar.xz``, or else None.
 
@@ -378,7 +376,6 @@ class AttemptWriter:
                 (self._partial / "raw").mkdir(parents=True)
                 for name in self._raw_files:
                     shutil.copyfile(self.path / name, self._partial / name)
-            _write_gitignore(self._folder.parent)
             sealed = self._move_into_place()
         shutil.rmtree(self.path, ignore_errors=True)
         return _load(sealed)
@@ -392,8 +389,9 @@ class AttemptWriter:
         names = sorted(["stamp.json", *self._raw_files])
         sums = [f"{compute_sha256(self._partial / name)}  {name}\n" for name in names]
         (self._partial / SUMS).write_text("".join(sums))
+        (self._partial / GITIGNORE).write_text(_GITIGNORE_RULES)
         # Otherwise the rename can reach the disk first, and a power cut leaves an attempt with empty files.
-        for name in (*names, SUMS, "raw"):
+        for name in (*names, SUMS, GITIGNORE, "raw"):
             _flush(self._partial / name)
         _flush(self._partial)
         sealed = self._partial.rename(self._folder / f"{number:04d}-{self._token}")
@@ -446,20 +444,6 @@ def _read_packed_attempts(
     return {results / place: content for place, content in archive.group_by_attempt(files).items()}
 
 
-def _write_gitignore(cell_folder: Path) -> None:
-    """Write a ``.gitignore`` into a folder such as ``results/upstream-v1.37.1``.
-
-    An existing file is kept, because the user may have edited it.
-    """
-    path = cell_folder / ".gitignore"
-    if os.path.lexists(path):
-        return
-    # A run requires only the folders of its stages to be writable, and must not lose a measurement over this file.
-    with suppress(PermissionError):
-        write_atomically(path, _GITIGNORE)
-        _flush(path)
-
-
 def _flush(path: Path) -> None:
     """Flush a file or a folder to the disk with fsync. Errors are ignored, because some file systems refuse fsync."""
     with suppress(OSError):
@@ -497,7 +481,7 @@ def _verify(folder: Path, packed: archive.Files | None) -> tuple[tuple[str, ...]
             changed.append(name)
     if missing or changed:
         raise ResultsError(_describe_damage(folder, missing=missing, changed=changed))
-    unlisted = present - {SUMS, *listed}
+    unlisted = present - {SUMS, GITIGNORE, *listed}
     return tuple(sorted(listed)), tuple(sorted(unlisted))
 
 

@@ -153,6 +153,8 @@ def test_a_new_measurement_replaces_the_packed_one_and_its_run_is_listed(packed,
         f"_reference/{attempt.place}" for attempt in (new, *shipped[1:])
     ]
     assert (tmp_path / "runs.txt").read_text().endswith(f"\n{RUN}\n")
+    assert not new.path.parents[1].exists()
+    assert not [name for name in archive.read_files(packed / ARCHIVE) if name.endswith(".gitignore")]
 
 
 def test_a_damaged_attempt_or_another_folder_is_not_packed(loose, pack, tmp_path):

@@ -70,7 +70,6 @@ def test_whole_attempts_reach_a_clone(repository, store, clone, rules, file):
     repository.git("config", "core.excludesFile", repository.folder / ".git/global-rules")
     ignore(repository, *rules, file=file)
     attempt = begin(store).seal()
-    attempt.path.with_name("claims.json").write_text("{}")
     begin(store, quick=True).seal()
 
     results = clone()
@@ -117,20 +116,41 @@ def test_a_quick_run_leaves_a_clone_of_the_lab_clean(repository, store, clone):
     assert not clone().exists()
 
 
-def test_an_edited_gitignore_is_kept(store):
+def test_nothing_is_written_beside_the_stages_and_an_old_gitignore_is_kept(store):
     begin(store).seal()
+    assert [path.name for path in (store.root / CELL.name).iterdir()] == ["steps"]
     path = store.root / CELL.name / ".gitignore"
-    path.write_text("*\n")
+    path.write_text("*.tmp\n")
 
     begin(store).seal()
 
-    assert path.read_text() == "*\n"
+    assert path.read_text() == "*.tmp\n"
+
+
+def test_the_gitignore_is_optional_and_an_import_adds_it(store, tmp_path_factory):
+    attempt = begin(store).seal()
+    assert ".gitignore" not in (attempt.path / "SHA256SUMS").read_text()
+    assert attempt.stray_files == ()
+
+    (attempt.path / ".gitignore").unlink()
+
+    assert store.attempts() == [attempt]
+    assert (Store(tmp_path_factory.mktemp("other")).adopt(attempt, "run").path / ".gitignore").is_file()
+
+
+def test_a_renamed_attempt_reaches_a_clone(repository, store, clone):
+    ignore(repository, *RULES["raw output"])
+    path = begin(store).seal().path
+    moved = store.root / "_reference" / CELL.name / "steps/0001-own"
+    moved.parent.mkdir(parents=True)
+    path.rename(moved)
+
+    assert list_files(clone()) == list_files(store.root)
 
 
 def test_the_advice_repairs_the_results_of_an_earlier_release(repository, store, clone):
     ignore(repository, "*.log")
-    begin(store).seal()
-    (store.root / CELL.name / ".gitignore").unlink()
+    (begin(store).seal().path / ".gitignore").unlink()
     with pytest.raises(ResultsError, match=r"missing: raw/1-kernel\.log\. .*`git add -f`"):
         Store(clone()).attempts()
 

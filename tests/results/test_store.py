@@ -159,7 +159,7 @@ def test_an_attempt_is_on_the_disk_before_it_gets_its_name(store, monkeypatch, t
     scratch = tmp_path_factory.mktemp("logs") if has_scratch else None
     folder = begin(store, scratch=scratch).seal().path
 
-    for path in (folder, *folder.rglob("*"), store.root / CELL.name / ".gitignore"):
+    for path in (folder, *folder.rglob("*")):
         status = path.stat()
         assert sizes.get(status.st_ino) == status.st_size, path
 
@@ -169,14 +169,6 @@ def test_a_refused_fsync_is_no_error(store, monkeypatch):
         raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
 
     monkeypatch.setattr(os, "fsync", refuse)
-    assert begin(store).seal().raw() == RAW
-
-
-def test_an_attempt_is_stored_even_if_the_gitignore_cannot_be(store, monkeypatch):
-    def refuse(path, content):
-        raise OSError(errno.EACCES, os.strerror(errno.EACCES))
-
-    monkeypatch.setattr("lab.results.store.write_atomically", refuse)
     assert begin(store).seal().raw() == RAW
 
 
