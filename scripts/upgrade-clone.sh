@@ -3,7 +3,7 @@
 #
 # The script overwrites only files that the lab ships or that a stopped pull wrote. Before that, it saves the staged and
 # the edited files under refs/upgrade-clone/. docs/how-to/upgrade.md runs it from the fetched branch.
-set -eu
+set -e
 
 # Git quotes unusual names in this list, and unquotes them when it reads paths from a file.
 list_changed() { git -c core.quotePath=true diff --name-only --no-renames "$@"; }

@@ -9,6 +9,7 @@ import itertools
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from dataclasses import dataclass, replace
@@ -41,11 +42,22 @@ ANY_CLASS = CLAIM.replace("== 'Burstable'", "!= 'BestEffort'").replace("!= 'Burs
 GIT = {
     "PATH": os.environ["PATH"],
     "GIT_CONFIG_NOSYSTEM": "1",
+    "GIT_EDITOR": "true",
     **{f"GIT_{role}_NAME": "T" for role in ("AUTHOR", "COMMITTER")},
     **{f"GIT_{role}_EMAIL": "t@example.org" for role in ("AUTHOR", "COMMITTER")},
 }
 UPGRADE = f"git fetch && sh '{ROOT}/scripts/upgrade-clone.sh'"
 COMMIT = "git add -A && git commit -q --allow-empty -m Work"
+PULLS = {
+    "merge": ["git pull -q --no-rebase --autostash -X no-renames {remote} main"],
+    "rebase": ["git pull -q --rebase --autostash -X no-renames {remote} main"],
+    "stash": [
+        "git stash -q --include-untracked",
+        "git pull -q --no-rebase -X no-renames {remote} main",
+        "git stash list | grep -q . || exit 0; git stash pop -q",
+    ],
+}
+"""The commands with which a person pulls while some work is not committed."""
 
 people = st.sampled_from(["ann", "bob"])
 versions = st.sampled_from(VERSIONS)
@@ -100,9 +112,9 @@ def predict(stored, request):
     return shown
 
 
-def shell(script, folder, check=True):
+def shell(script, folder):
     result = subprocess.run(["sh", "-ec", script], cwd=folder, env=GIT, capture_output=True, text=True, timeout=120)
-    assert not (check and result.returncode), result.stdout + result.stderr
+    assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 
 
@@ -131,6 +143,8 @@ class Team(RuleBasedStateMachine):
         self.serials = itertools.count(1)
         self.stored = {"ann": set(), "bob": set()}
         """Without the reference's folder."""
+        self.committed = {"ann": set(), "bob": set()}
+        self.editors = set()
         self.releases = []
         self.installed = {"ann": 0, "bob": 0}
 
@@ -165,6 +179,7 @@ class Team(RuleBasedStateMachine):
         (origin / "manifests").mkdir(parents=True)
         (origin / "manifests/pods.yaml").write_text(POD)
         (origin / "CLAIM.md").write_text(ANY_CLASS)
+        (origin / ".gitignore").write_text("*.log\n")
         shell(f"git init -q -b main && {COMMIT}", origin)
         self.old = self.store_as_old_release(origin)
         self.release(reps=3)
@@ -189,6 +204,7 @@ class Team(RuleBasedStateMachine):
     def edit(self, person):
         other = {"100m": "200m", "200m": "100m"}[read_request(self.root / person)]
         (self.root / person / "manifests/pods.yaml").write_text(POD.replace("100m", other))
+        self.editors.add(person)
         self.check(person)
 
     @rule(person=people, version=versions)
@@ -201,15 +217,20 @@ class Team(RuleBasedStateMachine):
 
     @rule(person=people)
     def copy_old_results(self, person):
-        shutil.copytree(self.root / "old", self.root / person / "results", dirs_exist_ok=True)
-        self.stored[person] |= self.old
-        self.check(person)
+        self.copy(person, self.root / "old", self.old)
 
     @rule(person=people)
     def copy_the_reference(self, person):
-        results = self.root / person / "results"
-        shutil.copytree(results / "_reference", results, dirs_exist_ok=True)
-        self.stored[person] |= self.releases[self.installed[person]]
+        self.copy(person, self.root / person / "results/_reference", self.releases[self.installed[person]])
+
+    def copy(self, person, source, attempts):
+        """Copy attempts with their names, and commit them, because the other person can copy the same paths."""
+        folder = self.root / person
+        shutil.copytree(source, folder / "results", dirs_exist_ok=True)
+        paths = shlex.join(f"results/{path.relative_to(source)}" for path in source.glob("*/class/*"))
+        shell(f"git add {paths} && git commit -q --allow-empty -m Copies", folder)
+        self.stored[person] |= attempts
+        self.committed[person] |= attempts
         self.check(person)
 
     @rule(person=people)
@@ -241,23 +262,92 @@ class Team(RuleBasedStateMachine):
         return any(fitting.get((other.engine, other.version), other.serial) < other.serial for other in others)
 
     @rule(person=people)
-    def merge(self, person):
-        (other,) = self.stored.keys() - {person}
+    def commit(self, person):
+        shell(COMMIT, self.root / person)
+        self.committed[person] |= self.stored[person]
+        self.check_commits(person)
+
+    @rule(person=people, version=versions)
+    def commit_stage(self, person, version):
         folder = self.root / person
-        shell(COMMIT, self.root / other)
-        shell(f"{COMMIT} && git pull -q --no-rebase --no-edit -X no-renames ../{other} main", folder, check=False)
-        assert set(shell("git diff --name-only --diff-filter=U", folder).split()) <= {"results/summary.md"}
-        shell(COMMIT, folder)
-        self.stored[person] |= self.stored[other]
+        for stage in folder.glob(f"results/*{version}*/class"):
+            shell(f"git add '{stage}' && git commit -q --allow-empty -m Stage", folder)
+        self.committed[person] |= {attempt for attempt in self.stored[person] if attempt.version == version}
+        self.check_commits(person)
+
+    @rule(person=people)
+    def merge(self, person):
+        self.commit(person)
+        self.pull(person, "merge")
+
+    @rule(person=people, way=st.sampled_from(list(PULLS)), is_all_committed=st.booleans())
+    def pull(self, person, way, is_all_committed=True):
+        (other,) = self.stored.keys() - {person}
+        if is_all_committed:
+            self.commit(other)
+        # A rebase would rewrite the commits of a release that the other person lacks.
+        if way == "rebase" and self.installed[person] > self.installed[other]:
+            way = "merge"
+        for command in PULLS[way]:
+            self.run_and_resolve(command.format(remote=f"../{other}"), self.root / person)
+        shell("git stash clear", self.root / person)
+        self.stored[person] |= self.committed[other]
+        self.committed[person] |= self.committed[other]
         self.installed[person] = max(self.installed.values())
+        self.check_commits(person)
+        self.check(person)
+
+    def run_and_resolve(self, command, folder):
+        """Run a Git command to its end. It may stop only at the summary, or at a file that both people have edited."""
+        shell(f'({command}) || test -n "$(git ls-files --unmerged)"', folder)
+        conflicts = set(shell("git diff --name-only --diff-filter=U", folder).split())
+        if not conflicts:
+            return
+        edited_by_both = {"manifests/pods.yaml"} if self.editors == self.stored.keys() else set()
+        assert conflicts <= {"results/summary.md", *edited_by_both}
+        for name in conflicts:
+            (folder / name).write_text(POD if name in edited_by_both else "")
+        shell(f"git add {shlex.join(conflicts)}", folder)
+        if (folder / ".git/rebase-merge").exists():
+            self.run_and_resolve("git rebase --continue", folder)
+        elif (folder / ".git/MERGE_HEAD").exists():
+            self.run_and_resolve("git commit -q --no-edit", folder)
+        else:
+            shell("git reset -q", folder)
+
+    @rule(person=people)
+    def clean(self, person):
+        # The first run could delete a .gitignore that ignores itself, and the second what that had protected.
+        shell("git clean -qfdX && git clean -qfdX", self.root / person)
+        self.check(person)
+
+    @rule(person=people)
+    def move_experiment(self, person):
+        """Commit the experiment under another path, to which the ignore rules apply anew, and then undo the move."""
+        folder = self.root / person
+        self.commit(person)
+        shell(f"mkdir moved && mv CLAIM.md manifests results moved && {COMMIT}", folder)
+        self.check_commits(person, "moved/results")
+        shell("git reset -q --hard HEAD~ && rm -rf moved", folder)
         self.check(person)
 
     @rule(person=people, reps=repetitions)
     def upgrade(self, person, reps):
         self.release(reps)
-        shell(UPGRADE, self.root / person)
+        shell(UPGRADE, self.root / person / "manifests")
         self.installed[person] = len(self.releases) - 1
+        self.check_commits(person)
         self.check(person)
+
+    def check_commits(self, person, results="results"):
+        """Check that a new clone has exactly the committed attempts. Reading fails if one of them lacks a file."""
+        shell(f"rm -rf reader && git clone -q {person} reader", self.root)
+        damaged = []
+        attempts = Store(self.root / "reader" / results).attempts(on_damaged_reference=damaged.append)
+        expected = self.committed[person] | self.releases[self.installed[person]]
+        assert not damaged
+        serials = find_serials("".join(attempt.raw()["pods.json"] for attempt in attempts))
+        assert serials == {attempt.serial for attempt in expected}
 
     def check(self, person):
         """Compare every command with the model. Return whether there is a summary."""
@@ -356,12 +446,43 @@ def team_node(node, monkeypatch):
 
     def collect(context):
         fake.collect(context)
+        context.save("kernel.log", "Git ignores this name.\n")
         if node.is_interrupted:
             raise Interrupted("interrupted")
 
     repeated = replace(fake, collect=collect, params=lambda options: {"repetitions": options.reps})
     monkeypatch.setitem(stages.by_name.loaded, "class", repeated)
     return node
+
+
+@pytest.fixture
+def team(team_node, tmp_path, capfd):
+    """Two people who have measured the same version, and have committed nothing."""
+    team = Team(tmp_path / "team", team_node, capfd)
+    team.clone()
+    for person in team.stored:
+        team.measure(person, VERSIONS[0], "none", 3)
+    return team
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("way", PULLS)
+def test_a_colleague_who_has_measured_the_same_version_can_pull(team, way):
+    team.clean("bob")
+    team.pull("bob", way)
+    team.commit_stage("bob", VERSIONS[0])
+    team.pull("ann", way, is_all_committed=False)
+    team.move_experiment("ann")
+
+    assert len(team.committed["ann"]) == 2
+
+
+def test_committed_attempts_reach_a_colleague_after_an_upgrade(team):
+    team.commit("ann")
+    team.upgrade("ann", 3)
+    team.pull("bob", "merge", is_all_committed=False)
+
+    assert len(team.stored["bob"]) == 2
 
 
 @pytest.mark.hypothesis

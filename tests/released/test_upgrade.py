@@ -73,6 +73,7 @@ def clone(tmp_path, request):
     release = run_shell("git rev-parse HEAD", ROOT).strip()
     run_shell(f"git clone -q --bare --shared '{ROOT}' origin && git -C origin branch -f release {release}", tmp_path)
     run_shell("git clone -q --shared -n -b release origin clone", tmp_path)
+    run_shell("git -C clone remote set-head origin release", tmp_path)
     run_shell(f"git -C clone reset -q --hard {release_before}", tmp_path)
     return tmp_path / "clone"
 
@@ -109,9 +110,13 @@ def select_own(judgements):
     return sorted((judgement["cell"], judgement["claim"], judgement["outcome"]) for judgement in user_judgements)
 
 
-def upgrade(clone):
+def read_command():
     page = (ROOT / "docs/how-to/upgrade.md").read_text()
-    run_shell(re.search(r"```sh\n(.*?)```", page, re.DOTALL)[1], clone)
+    return re.search(r"```sh\n(.*?)```", page, re.DOTALL)[1]
+
+
+def upgrade(clone):
+    run_shell(read_command(), clone)
     assert not run_shell("git stash list; git ls-files --unmerged", clone)
 
 
@@ -210,6 +215,34 @@ def test_the_documented_steps_keep_what_was_staged_to_resolve_a_conflict(clone):
     assert attempts
     assert {path: read_files(path) for path in attempts} == attempts
     assert draft.read_text() == "Edited\n"
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("clone", ["0.17.3"], indirect=True)
+@pytest.mark.parametrize(
+    "pull", ["", "git pull --no-rebase --no-edit || git add -A"], ids=["first", "after a conflict"]
+)
+def test_an_upgrade_from_a_subfolder_keeps_committed_and_uncommitted_work(clone, pull):
+    shipped = replace(Store(clone / "results").attempts()[0], is_reference=False)
+    committed = [Store(clone / name / "results").adopt(shipped, RUN).path for name in (".", "my question")]
+    (clone / "results/summary.md").write_text("# Mine\n")
+    run_shell(COMMIT, clone)
+    uncommitted = Store(clone / "experiments/resize/results").adopt(shipped, RUN).path
+    attempts = {path: read_files(path) for path in (*committed, uncommitted)}
+    draft = clone / "experiments/resize/CLAIM.md"
+    text = f"{draft.read_text()}<!-- Draft -->\n"
+    draft.write_text(text)
+    run_shell(pull, clone)
+
+    upgrade(draft.parent)
+
+    assert {path: read_files(path) for path in attempts} == attempts
+    assert draft.read_text() == text
+    assert run_shell("git status --porcelain", clone).splitlines() == [
+        " M experiments/resize/CLAIM.md",
+        f"?? {uncommitted.parents[1].relative_to(clone)}/",
+    ]
+    assert not run_shell("git rev-list HEAD..'@{upstream}'", clone)
 
 
 @pytest.mark.exhaustive

@@ -1,0 +1,191 @@
+"""The upgrade script loses nothing, in whatever state a small clone is. test_upgrade.py has clones of real releases."""
+
+import re
+import subprocess
+
+import pytest
+
+from tests.conftest import ROOT
+from tests.released.test_upgrade import COMMIT, ENVIRONMENT, read_command, read_files, run_shell
+
+SHIPPED = "results/_reference/upstream-v1.37.1/class/0001/stamp.json"
+ATTEMPT = "my café/results/upstream-v1.37.1/class/0001-0a1b2c3d/stamp.json"
+RELEASED = 'docs/changed "é" [1].md'
+DRAFT = "docs/my é draft.md"
+SUMMARY = "results/summary.md"
+PULL = "git pull --no-rebase --no-edit || test -f .git/MERGE_HEAD"
+ANONYMOUS = {
+    "PATH": ENVIRONMENT["PATH"],
+    "GIT_CONFIG_NOSYSTEM": "1",
+    "GIT_CONFIG_COUNT": "1",
+    "GIT_CONFIG_KEY_0": "user.useConfigOnly",
+    "GIT_CONFIG_VALUE_0": "true",
+}
+
+
+def write(folder, text, *names):
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def create_clone(folder, shipped):
+    origin = folder / "origin"
+    write(origin, "old\n", shipped, RELEASED, DRAFT, SUMMARY)
+    write(origin, "*.log\n", ".gitignore")
+    run_shell(f"git init -q -b main && {COMMIT} && git clone -q . '../my clone'", origin)
+    (origin / shipped).unlink()
+    write(origin, "old\n", SHIPPED)
+    write(origin, "new\n", RELEASED, SUMMARY, "docs/added.md")
+    write(origin, (ROOT / "scripts/upgrade-clone.sh").read_text(), "scripts/upgrade-clone.sh")
+    run_shell(COMMIT, origin)
+    return folder / "my clone"
+
+
+@pytest.fixture
+def clone(tmp_path):
+    return create_clone(tmp_path, SHIPPED)
+
+
+def commit(clone, *names):
+    write(clone, "committed\n", *names)
+    run_shell(COMMIT, clone)
+
+
+def upgrade(clone, code=0, environment=ENVIRONMENT):
+    argv = ["sh", "-c", read_command()]
+    result = subprocess.run(argv, cwd=clone / "docs", env=environment, capture_output=True, text=True)
+    assert result.returncode == code, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+def read_state(clone):
+    files = {path: content for path, content in read_files(clone).items() if path.parts[0] != ".git"}
+    return files, run_shell("git rev-parse HEAD; git ls-files --stage; git stash list", clone)
+
+
+def read(clone, *names):
+    return [(clone / name).read_text().strip() for name in names]
+
+
+@pytest.mark.parametrize("after", ["", "git add -A", f"git add -A && echo again >{SUMMARY}"])
+def test_undoing_a_pull_keeps_what_the_pull_did_not_write(clone, after):
+    commit(clone, SUMMARY)
+    write(clone, "mine\n", ATTEMPT, DRAFT, "ignored.log")
+    run_shell(PULL, clone)
+    run_shell(after, clone)
+
+    upgrade(clone)
+
+    assert read(clone, ATTEMPT, DRAFT, "ignored.log") == ["mine"] * 3
+    assert read(clone, RELEASED, SUMMARY, "docs/added.md") == ["new"] * 3
+
+
+@pytest.mark.parametrize("pull", ["", PULL], ids=["first", "with conflicts"])
+def test_the_printed_commands_bring_back_staged_and_edited_files(clone, pull):
+    commit(clone, SUMMARY)
+    write(clone, "stashed\n", DRAFT)
+    run_shell(f"git stash -q; {pull}", clone)
+    stashes = run_shell("git stash list --format=%H", clone)
+    write(clone, "staged\n", DRAFT)
+    run_shell(f"git add '{DRAFT}'", clone)
+    write(clone, "edited\n", DRAFT, SUMMARY, ".env", "ignored.log")
+
+    edited, staged = re.findall(r"(git restore .*) FILE", upgrade(clone))
+
+    run_shell(f"{edited} {SUMMARY}; {staged} '{DRAFT}'", clone)
+    assert read(clone, SUMMARY, DRAFT, ".env", "ignored.log") == ["edited", "staged", "edited", "edited"]
+    assert not run_shell("git log --all --oneline -- .env ignored.log", clone)
+    assert run_shell("git stash list --format=%H", clone) == stashes
+
+
+def test_the_autostash_of_a_stopped_pull_comes_back(clone):
+    commit(clone, SUMMARY)
+    write(clone, "mine\n", DRAFT, SUMMARY)
+    run_shell(PULL.replace("pull", "pull --autostash"), clone)
+
+    *_, ref = re.findall(r"files as (\S+)\.", upgrade(clone))
+
+    assert read(clone, DRAFT) == ["mine"]
+    assert run_shell(f"git show {ref}:{SUMMARY}; git stash list", clone) == "mine\n"
+
+
+def test_committed_results_stay_committed(clone):
+    names = (ATTEMPT, "my café/results/summary.md", "my café/results/_reference/attempts.tar.xz", "results/mine.svg")
+    commit(clone, SUMMARY, *names)
+
+    assert "Untracked" not in upgrade(clone)
+
+    assert read(clone, *names) == ["committed"] * len(names)
+    assert not run_shell("git status --porcelain", clone)
+
+
+def test_a_clone_from_before_the_reference_is_told_that_its_attempts_are_untracked(tmp_path):
+    shipped = SHIPPED.replace("_reference/", "")
+    clone = create_clone(tmp_path, shipped)
+    taken = shipped.replace("0001", "0001-own")
+    commit(clone, shipped, taken, ATTEMPT)
+
+    assert "Untracked your committed attempts" in upgrade(clone)
+
+    assert read(clone, ATTEMPT, taken, shipped.replace("0001", "0001-own-own")) == ["committed"] * 3
+    assert read(clone, SHIPPED) == ["old"]
+
+
+def test_a_second_run_changes_nothing(clone):
+    commit(clone, SUMMARY, ATTEMPT)
+    upgrade(clone)
+    commit(clone, SUMMARY)
+    write(clone, "mine\n", DRAFT)
+    before = read_state(clone)
+
+    upgrade(clone)
+
+    assert read_state(clone) == before
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        ("git pull --rebase", "rebase"),
+        ("git fetch && git rebase --apply", "rebase"),
+        ("git fetch && git cherry-pick origin/main", "cherry-pick"),
+        (f"echo later >{SUMMARY} && git commit -qam Later && git revert --no-edit HEAD~", "revert"),
+    ],
+)
+def test_another_stopped_command_is_named_and_nothing_changes(clone, command, name):
+    commit(clone, SUMMARY)
+    run_shell(f"{command} || true", clone)
+    write(clone, "mine\n", ATTEMPT, DRAFT)
+    before = read_state(clone)
+
+    assert f"`git {name} --abort`" in upgrade(clone, code=1)
+
+    assert read_state(clone) == before
+
+
+@pytest.mark.parametrize("use", ["", COMMIT], ids=["uncommitted", "committed"])
+def test_an_edit_that_conflicts_with_the_release_is_reported_and_survives_a_second_run(clone, use):
+    write(clone, "mine\n", RELEASED)
+    run_shell(use, clone)
+
+    for _ in range(2):
+        assert "[1].md" in upgrade(clone, code=1).rpartition(":\n")[2]
+        assert {"mine", "new"} <= set((clone / RELEASED).read_text().split())
+
+
+def test_a_fast_forward_needs_no_identity(clone):
+    write(clone, "mine\n", DRAFT, SUMMARY)
+
+    upgrade(clone, environment=ANONYMOUS)
+
+    assert read(clone, DRAFT, SUMMARY) == ["mine", "new"]
+
+
+def test_a_merge_without_an_identity_changes_nothing(clone):
+    commit(clone, SUMMARY)
+    before = read_state(clone)
+
+    assert "user.email" in upgrade(clone, code=128, environment=ANONYMOUS)
+
+    assert read_state(clone) == before
