@@ -21,7 +21,17 @@ from typing import TYPE_CHECKING
 
 from lab.core.model import LoginRefused, NodeError, TransportError, WaitTimeout, register_secret
 from lab.core.signals import WAKE_UP_S, compute_grace_s, wait_for_result
-from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
+from lab.nodes.host import (
+    UNPACK,
+    Command,
+    Completed,
+    Deadline,
+    compute_sha256,
+    finish_command,
+    pack,
+    read_connected_s,
+    wait_until,
+)
 
 if TYPE_CHECKING:
     import paramiko
@@ -37,6 +47,8 @@ UPLOAD_S = 1800.0
 """Long enough for 75 MB binaries on a slow link. The TCP timeout detects a dead link sooner."""
 SSH_RETRY_DELAYS_S = (1.0, 5.0, 15.0)
 """Delays between retries of a repeatable command after a lost connection."""
+CHUNK_BYTES = 256 << 10
+TICK_S = 1.0
 
 Output = tuple[int, bytes, bytes]
 """The exit status, standard output and standard error of a command."""
@@ -145,9 +157,12 @@ def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -
     started_s = time.monotonic()
     refused_keys = []
 
+    def is_in_time() -> bool:
+        return time.monotonic() - started_s < CONNECT_S
+
     def is_answering() -> bool:
         transport = client.get_transport()
-        return transport is not None and transport.is_active() and time.monotonic() - started_s < CONNECT_S
+        return transport is not None and transport.is_active() and is_in_time()
 
     class Transport(paramiko.Transport):
         def auth_publickey(self, username: str, key: paramiko.PKey, event: threading.Event | None = None) -> list[str]:
@@ -164,7 +179,7 @@ def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -
         raise
     except paramiko.SSHException as error:
         # After MaxAuthTries keys, the server disconnects.
-        if refused_keys or is_answering():
+        if is_answering() or (refused_keys and is_in_time()):
             raise LoginRefused(f"{type(error).__name__}: {error}{address.advise_on_keys()}") from error
         raise
 
@@ -258,6 +273,8 @@ class SshHost:
     def _open_socket(self) -> socket.socket:
         timeout_s = min(CONNECT_S, compute_grace_s())
         sock = socket.create_connection((self.address.host, self.address.port), timeout_s)
+        # A command is several small packets. With Nagle's algorithm, each would wait for the answer to the last.
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if hasattr(socket, "TCP_USER_TIMEOUT"):
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
         return sock
@@ -303,9 +320,12 @@ class SshHost:
             return
         archive = io.BytesIO()
         pack(archive, {}, {target: files[target] for target in outdated}, mode=mode)
-        self.run(Command(argv=UNPACK, stdin=archive.getvalue(), timeout_s=timeout_s, repeatable=True))
+        self._unpack(archive.getvalue(), timeout_s)
         if self._hash_files(outdated, timeout_s) != outdated:
             raise NodeError(f"{self.name}: checksum mismatch after uploading {', '.join(outdated)}")
+
+    def _unpack(self, archive: bytes, timeout_s: float) -> None:
+        self.run(Command(argv=UNPACK, stdin=archive, timeout_s=timeout_s, repeatable=True))
 
     def _hash_files(self, targets: Mapping[str, str], timeout_s: float) -> dict[str, str]:
         command = Command(argv=("sha256sum", "--", *targets), timeout_s=timeout_s, repeatable=True, check=False)
@@ -350,22 +370,31 @@ class SshHost:
     def _run_once(self, command: Command) -> Output:
         return self._execute(self.open_channel(), command)
 
-    def _execute(self, channel: paramiko.Channel, command: Command, *, spare_s: float = 0.0) -> Output:
-        """Run a command in a new session. It may take ``spare_s`` longer than its limit."""
+    def _execute(
+        self,
+        channel: paramiko.Channel,
+        command: Command,
+        *,
+        spare_s: float = 0.0,
+        on_sent: Callable[[int], None] = lambda sent_bytes: None,
+    ) -> Output:
+        """Run a command in a new session. It may take ``spare_s`` longer than its limit.
+
+        ``on_sent`` is called repeatedly with the number of bytes of input that have been sent so far.
+        """
         import paramiko
 
         argv = [*self._sudo, *limit_time(command, spare_s)]
-        deadline = Deadline.after(command.timeout_s + spare_s)
-        try:
-            with _close_at(deadline, channel.get_transport()):
+        with _close_after(command.timeout_s + spare_s, channel.get_transport()) as timed_out:
+            try:
                 # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
                 channel.exec_command(f"{shlex.join(argv)}; exit $?")
-                status, out, err = _exchange(channel, command.encode_stdin())
-        except (paramiko.SSHException, OSError, EOFError):
-            status = -1
+                status, out, err = _exchange(channel, command.encode_stdin(), on_sent)
+            except (paramiko.SSHException, OSError, EOFError):
+                status = -1
         if status >= 0:
             return status, out, err
-        if deadline.remaining_s() <= 0:
+        if timed_out.is_set():
             raise self._build_timeout(command)
         raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
 
@@ -413,25 +442,35 @@ class SshHost:
 
 
 @contextlib.contextmanager
-def _close_at(deadline: Deadline, transport: paramiko.Transport) -> Iterator[None]:
-    """Close the connection if the block outlasts the deadline. That unblocks all reads."""
+def _close_after(limit_s: float, transport: paramiko.Transport) -> Iterator[threading.Event]:
+    """Close the connection and set the yielded event if the block outlasts the limit. That unblocks all reads.
+
+    An outage does not count. Neither does the time in which the lab was stopped, as by Ctrl-Z, because it could not
+    read the answer then.
+    """
     done = threading.Event()
+    timed_out = threading.Event()
 
     def watch() -> None:
-        # An outage moves the deadline.
-        while remaining_s := deadline.remaining_s():
-            if done.wait(remaining_s):
+        remaining_s = limit_s
+        tick_start_s = read_connected_s()
+        while remaining_s > 0:
+            if done.wait(min(remaining_s, TICK_S)):
                 return
+            now_s = read_connected_s()
+            remaining_s -= min(now_s - tick_start_s, TICK_S)
+            tick_start_s = now_s
+        timed_out.set()
         transport.close()
 
     try:
         threading.Thread(target=watch, daemon=True).start()
-        yield
+        yield timed_out
     finally:
         done.set()
 
 
-def _exchange(channel: paramiko.Channel, stdin: bytes) -> Output:
+def _exchange(channel: paramiko.Channel, stdin: bytes, on_sent: Callable[[int], None]) -> Output:
     """Send stdin and return exit status, stdout and stderr. Both streams are read concurrently to avoid a deadlock.
 
     Uses threads because select() on a channel can hang: paramiko 5.1 loses wake-ups when both streams are busy.
@@ -442,8 +481,11 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> Output:
         err = readers.submit(channel.makefile_stderr("rb").read)
         # A command may exit without reading all of its input.
         with contextlib.suppress(OSError):
-            # After each packet, paramiko slices off what it has sent. For bytes, that copies all the rest.
-            channel.sendall(memoryview(stdin))  # type: ignore[arg-type]  # The stubs allow only bytes.
+            for start in range(0, len(stdin), CHUNK_BYTES):
+                # After each packet, paramiko slices off what it has sent. For bytes, that copies all the rest.
+                chunk = memoryview(stdin)[start : start + CHUNK_BYTES]
+                channel.sendall(chunk)  # type: ignore[arg-type]  # The stubs allow only bytes.
+                on_sent(start + len(chunk))
             channel.shutdown_write()
         stdout = wait_for_result(out)
         stderr = wait_for_result(err)

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from tests.helpers.link import Link
 
 OUTAGE_S = 60
+UPLOAD_GAP_BYTES = 25 << 20
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,12 @@ def plan_resets(seed):
         delays_s = itertools.accumulate(rng.uniform(longest_gap_s / 2, longest_gap_s) for _ in range(count))
         faults += [Fault(cue, delay_s, Link.reset) for delay_s in delays_s]
     return faults
+
+
+def reset_twice_during_the_upload(link):
+    """Nothing before the upload of k3s is nearly so large."""
+    link.reset_after_bytes = UPLOAD_GAP_BYTES
+    link.later_resets_bytes = [UPLOAD_GAP_BYTES]
 
 
 def plan_outage(cue, delay_s, seconds=OUTAGE_S):

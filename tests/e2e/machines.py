@@ -71,6 +71,7 @@ class BootingCloud(Cloud):
         self.on_boot = lambda machine_pid: None
         self.faults: list[bad_link.Fault] = []
         self.links: list[Link] = []
+        self.on_link = lambda link: None
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}
@@ -102,6 +103,7 @@ class BootingCloud(Cloud):
         (port,) = find_free_ports(1)
         link = Link(port)
         self.links.append(link)
+        self.on_link(link)
         bad_link.inject(self.faults, link, control_plane)
         (self.ports / self.get_address(droplet)).write_text(str(link.port))
         keys = [self.resources["account/keys"][str(number)]["public_key"] for number in request["ssh_keys"]]

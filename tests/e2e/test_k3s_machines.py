@@ -161,12 +161,13 @@ def test_a_quick_droplet_run_survives_an_outage_in_both_cpu_and_eviction(account
 
 def measure_five_stages_with_resets(account, run):
     account.faults += bad_link.plan_resets(seed=1)
+    account.on_link = bad_link.reset_twice_during_the_upload
     flags = "--quick", "--stages", ",".join(FIVE_STAGES), "--allow-from", "127.0.0.1", "--max-cost", "1"
     with ExitStack() as stack:
         account.on_boot = lambda machine_pid: stack.enter_context(confine(machine_pid))
         readings = run("--versions", FIXED, *flags, code=(0, 3))
 
-    assert account.links[0].resets == 10
+    assert account.links[0].resets == 12
     assert {reading.stage for reading in readings} == FIVE_STAGES
     verdicts = collect_verdicts(readings, FIXED)
     # Other work on this machine can invalidate the short CPU windows.

@@ -9,11 +9,16 @@ from contextlib import contextmanager, suppress
 
 
 class Link:
-    """Forwards ``port`` to a server. ``reset_after_bytes`` resets the connections in the middle of a transfer."""
+    """Forwards ``port`` to a server. ``reset_after_bytes`` resets the connections in the middle of a transfer.
+
+    After that, ``later_resets_bytes`` has the bytes between further resets.
+    """
 
     def __init__(self, target_port):
         self.resets = 0
         self.reset_after_bytes = math.inf
+        self.later_resets_bytes = []
+        self.bytes_per_s = math.inf
         self._target_port = target_port
         self._silent_until_s = 0.0
         self._sockets = []
@@ -70,9 +75,10 @@ class Link:
                 self._wait_while_silent()
                 self.reset_after_bytes -= len(data)
                 if self.reset_after_bytes < 0:
-                    self.reset_after_bytes = math.inf
+                    self.reset_after_bytes = self.later_resets_bytes.pop(0) if self.later_resets_bytes else math.inf
                     self.reset()
                 target.sendall(data)
+                time.sleep(len(data) / self.bytes_per_s)
         self._wait_while_silent()
         with suppress(OSError):
             target.shutdown(socket.SHUT_WR)

@@ -23,6 +23,10 @@ log = logging.getLogger(__name__)
 PATIENCE_S = 300.0
 """The longest outage that a run survives."""
 RETRY_S = 1.0
+SHORT_OUTAGE_S = 5.0
+"""For so long, the lab tries after every ``RETRY_S``. An outage that ends sooner is no pause of a stage."""
+LATE_RETRY_S = 7.0
+"""The time between later tries. `ufw limit ssh` rejects the sixth connection in 30 s, and counts rejected ones too."""
 PING_S = 1.0
 LATE_S = 2.0
 """A longer silence is an outage, even if TCP recovers from it."""
@@ -146,9 +150,15 @@ class WatchedHost(SshHost):
                 log.info("%s", error)
                 if isinstance(error, LoginRefused) or not isinstance(error, TransportError):
                     return False
-            self._closed.wait(RETRY_S)
-            self._extend_outage(RETRY_S)
+            self._pause(RETRY_S if self.outages_s[-1] < SHORT_OUTAGE_S else LATE_RETRY_S)
         return False
+
+    def _pause(self, seconds: float) -> None:
+        """Wait in short steps, so that no deadline passes meanwhile and Ctrl-C is noticed."""
+        for _ in range(round(seconds / RETRY_S)):
+            if self._closed.wait(RETRY_S) or has_received_signal():
+                return
+            self._extend_outage(RETRY_S)
 
     def _extend_outage(self, seconds: float) -> None:
         self.outages_s[-1] += seconds

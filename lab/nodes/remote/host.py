@@ -6,14 +6,16 @@ import logging
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
+from lab.core.formatting import MIB
 from lab.core.model import ConnectionLost, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import has_received_signal
-from lab.nodes.host import Command
+from lab.nodes.host import UNPACK, Command, Completed, Deadline, finish_command
 from lab.nodes.remote import connection, run_once
 from lab.nodes.ssh import Output, limit_time
 
@@ -30,11 +32,16 @@ TRANSFER_S = 60.0
 ONE_PACKET_BYTES = 16 << 10
 """So much input arrives whole or not at all. A command could take a part of a longer one for all of it."""
 COMMANDS_FOLDER = "/run/lab-commands"
+UPLOADS_FOLDER = "/opt/lab/uploads"
 
 
 class RemoteHost(connection.WatchedHost):
-    """Repeats a ``repeatable`` command after a lost connection. Any other goes on without it, and runs at most once."""
+    """Repeats a ``repeatable`` command after a lost connection. Any other goes on without it, and runs at most once.
 
+    During :meth:`put`, ``on_upload`` is called repeatedly with the number of bytes that have been sent, and the total.
+    """
+
+    on_upload: Callable[[int, int], None] = staticmethod(lambda sent_bytes, total_bytes: None)
     _boot_id = ""
 
     def open_channel(self, target: tuple[str, int] | None = None, *, is_optional: bool = False) -> paramiko.Channel:
@@ -42,6 +49,44 @@ class RemoteHost(connection.WatchedHost):
         if is_optional:
             return self._request_channel(target)
         return self._retry(partial(self._request_channel, target), limit_s=0)
+
+    def _unpack(self, archive: bytes, timeout_s: float) -> None:
+        """Send the archive to a file on the node, so that a lost connection costs only the bytes in transit."""
+        deadline = Deadline.after(timeout_s)
+        path = f"{UPLOADS_FOLDER}/{uuid.uuid4().hex}.tar"
+        self.run(Command(argv=("install", "-D", "-m", "600", "/dev/null", path), repeatable=True))
+        with self._disconnect_after_grace():
+            self._retry(partial(self._send_rest, archive, path, deadline), timeout_s)
+        self.run(Command(argv=(*UNPACK, f"--file={path}"), timeout_s=timeout_s))
+        self.run(Command(argv=("rm", "-f", path), repeatable=True))
+
+    def _send_rest(self, archive: bytes, path: str, deadline: Deadline) -> None:
+        """Try once to send what the file at ``path`` still lacks."""
+        size = self._run_without_retry(Command(argv=("stat", "-c", "%s", path))).stdout
+        offset = int(size.split()[0])
+        sent_bytes = offset
+
+        def count(rest_bytes: int) -> None:
+            nonlocal sent_bytes
+            sent_bytes = offset + rest_bytes
+            self.on_upload(sent_bytes, len(archive))
+
+        # The writer of a lost connection may still be running. At a fixed offset, it can only write the same bytes.
+        argv = ("dd", f"of={path}", f"seek={offset}", "oflag=seek_bytes", "conv=notrunc", "bs=65536", "status=none")
+        count(0)
+        if remaining_s := deadline.remaining_s():
+            with suppress(WaitTimeout):
+                self._run_without_retry(Command(argv=argv, stdin=archive[offset:], timeout_s=remaining_s), count)
+                return
+        raise WaitTimeout(
+            f"{self.name}: the upload timed out after {sent_bytes // MIB} of {len(archive) // MIB} MiB; "
+            "run the lab from a machine with a faster connection"
+        )
+
+    def _run_without_retry(self, command: Command, on_sent: Callable[[int], None] = lambda sent: None) -> Completed:
+        started_s = time.monotonic()
+        output = self._execute(self._request_channel(None), command, spare_s=connection.SILENCE_S, on_sent=on_sent)
+        return finish_command(self.name, command, started_s, *output)
 
     def _run_with_retries(self, command: Command) -> Output:
         if command.repeatable and len(command.encode_stdin()) <= ONE_PACKET_BYTES:
@@ -70,10 +115,12 @@ class RemoteHost(connection.WatchedHost):
             raise self._build_timeout(command) from error
         # The folder stays, because a request on an earlier connection may still arrive.
         self._run_repeatedly(Command(argv=("rm", "-f", f"{folder}/{run_once.RESULT}")))
-        if status != 0:
+        own_err, has_ending, rest = err.rpartition(folder.encode())
+        if status != 0 or not has_ending:
             last_line = err.decode(errors="replace").strip().rpartition("\n")[2]
             raise NodeFault(f"python3 failed to run {command.argv[0]} on the node (exit {status}): {last_line}")
-        own_err, _, ending = err.rpartition(b"\n")
+        # The login shell can print more at its exit.
+        ending, _, _ = rest.partition(b"\n")
         return self._read_status(ending.decode(), command), out, own_err
 
     def _read_status(self, ending: str, command: Command) -> int:

@@ -1,8 +1,8 @@
 """Run a command at most once, without needing the connection, and print its output. This program runs on the node.
 
 The lab sends the same request again after a lost connection. The first one that arrives whole starts the command.
-Every one waits for its end, and prints its output. The last line of standard error is the command's exit status, or
-one of the words below. The input stays in memory, because it can hold Secrets.
+Every one waits for its end, and prints its output. Its standard error is followed by the name of the command's folder,
+and by the exit status or one of the words below. The input stays in memory, because it can hold Secrets.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def main(folder: str, boot_id: str, input_bytes: str, limit_s: str, *argv: str) 
         sys.exit("the input is incomplete")
     with open(BOOT_ID) as file:
         if file.read().strip() != boot_id:
-            _print_result(b"", b"", REBOOTED)
+            _print_result(folder, b"", b"", REBOOTED)
             return
     os.makedirs(os.path.dirname(folder), mode=0o700, exist_ok=True)
     with open(f"{folder}.lock", "w") as lock:
@@ -48,9 +48,9 @@ def main(folder: str, boot_id: str, input_bytes: str, limit_s: str, *argv: str) 
         with open(f"{folder}/{RESULT}", "rb") as result:
             out, err, ending = marshal.load(result)
     except (FileNotFoundError, EOFError):
-        _print_result(b"", b"", LOST)
+        _print_result(folder, b"", b"", LOST)
         return
-    _print_result(out, err, ending)
+    _print_result(folder, out, err, ending)
 
 
 def _leave_session() -> None:
@@ -83,9 +83,9 @@ def _read_environment() -> dict[bytes, bytes]:
     return dict(entry.split(b"=", 1) for entry in entries if b"=" in entry)
 
 
-def _print_result(out: bytes, err: bytes, ending: str) -> None:
+def _print_result(folder: str, out: bytes, err: bytes, ending: str) -> None:
     sys.stdout.buffer.write(out)
-    sys.stderr.buffer.write(err + b"\n" + ending.encode())
+    sys.stderr.buffer.write(err + f"{folder}{ending}\n".encode())
 
 
 if __name__ == "__main__":

@@ -9,9 +9,9 @@ from dataclasses import replace
 import pytest
 
 from lab.core.model import CommandError, NodeFault, WaitTimeout
-from lab.nodes.host import Command, Deadline, wait_until
+from lab.nodes.host import Command, Deadline, compute_sha256, wait_until
 from lab.nodes.remote import connection
-from lab.nodes.remote.host import COMMANDS_FOLDER, RemoteHost
+from lab.nodes.remote.host import COMMANDS_FOLDER, UPLOADS_FOLDER, RemoteHost
 from tests.helpers.link import linking
 
 
@@ -167,3 +167,47 @@ def test_no_command_is_started_again_after_a_reboot(host):
     with pytest.raises(NodeFault, match="rebooted"):
         sh(host, "touch /tmp/rebooted")
     assert sh(host, "test -e /tmp/rebooted", check=False).exit_status == 1
+
+
+def test_a_login_shell_may_print_at_its_exit(host, monkeypatch):
+    execute = host._execute
+
+    def execute_with_a_trap(channel, command, **options):
+        exec_command = channel.exec_command
+        channel.exec_command = lambda line: exec_command(f"trap 'echo 1 job; echo bye' EXIT; exec 3>&1 >&2; >&3 {line}")
+        return execute(channel, command, **options)
+
+    monkeypatch.setattr(host, "_execute", execute_with_a_trap)
+    result = sh(host, "echo out; echo err >&2; exit 3", check=False)
+    assert (result.exit_status, result.stdout, result.stderr) == (3, "out\n", "err\n")
+
+
+@pytest.fixture
+def program(tmp_path):
+    path = tmp_path / "program"
+    path.write_bytes(random.Random(str(tmp_path)).randbytes(8 << 20))
+    return path
+
+
+def test_an_upload_resumes_after_each_reset_and_leaves_only_its_files(node, link, host, program):
+    link.reset_after_bytes = 3 << 20
+    link.later_resets_bytes = [3 << 20] * 100
+    shown = []
+    host.on_upload = lambda sent_bytes, total_bytes: shown.append(sent_bytes / total_bytes)
+
+    host.put({"/opt/lab/bin/a program": program}, mode=0o755, timeout_s=120)
+
+    assert 2 <= link.resets <= 5
+    assert (shown[0], shown[-1]) == (0, 1)
+    assert sh(node.host, "sha256sum <'/opt/lab/bin/a program'").stdout.split()[0] == compute_sha256(program)
+    assert sh(node.host, f"ls -A {UPLOADS_FOLDER}").stdout == ""
+
+
+def test_the_time_limit_covers_all_tries_of_an_upload(node, link, host, program, monkeypatch):
+    monkeypatch.setattr(connection, "SILENCE_S", 3)
+    link.reset_after_bytes = 200_000
+    link.later_resets_bytes = [200_000] * 100
+    link.bytes_per_s = 200_000
+    with pytest.raises(WaitTimeout, match=r"the upload timed out after \d of 8 MiB"):
+        host.put({"/opt/lab/slow": program}, timeout_s=4)
+    sh(node.host, f"rm -r {UPLOADS_FOLDER}")

@@ -1,12 +1,18 @@
 """Outages of the link to a fake SSH server: what waits for them, and what does not."""
 
+import os
 import signal
+import socket
 import threading
 import time
 from contextlib import closing
+from functools import partial
+from types import SimpleNamespace
 
+import paramiko
 import pytest
 
+from lab.core.children import Child
 from lab.core.model import ConnectionLost, Interrupted, LoginRefused, NodeError, TransportError, WaitTimeout
 from lab.core.signals import interrupt_on_signal, uninterrupted
 from lab.nodes import ssh
@@ -15,10 +21,11 @@ from lab.nodes.remote import connection
 from lab.nodes.remote import host as remote
 from lab.nodes.ssh import KeyPair, known_address
 from tests.helpers.link import linking
-from tests.nodes.sshd import Answer
+from tests.nodes.sshd import Answer, load_key
 
 PROMPT_S = 15
 """Far below the five minutes of an outage, with room for a busy machine."""
+LATE_RETRY_S = connection.LATE_RETRY_S
 UPTIME = Command(argv=("uptime",), repeatable=True)
 
 
@@ -155,3 +162,69 @@ def test_ctrl_c_ends_the_wait_of_a_cleanup(host, outage):
         press_ctrl_c_soon()
         with pytest.raises(ConnectionLost):
             host.run(UPTIME)
+
+
+def test_the_tries_of_a_long_outage_stay_below_the_limit_of_ufw(host, link, monkeypatch):
+    """`ufw limit ssh` rejects the sixth connection within 30 s. An outage of 5 s is a pause of a stage."""
+    monkeypatch.setattr(connection, "RETRY_S", 1.0)
+    monkeypatch.setattr(connection, "LATE_RETRY_S", LATE_RETRY_S)
+    monkeypatch.setattr(connection, "discount_outage", lambda seconds: None)
+    tries_s = []
+
+    def refuse():
+        tries_s.append(round(host.outages_s[-1]))
+        raise TransportError("refused")
+
+    host.close()
+    host._watcher.join()
+    host.outages_s.append(0.0)
+    monkeypatch.setattr(host, "_closed", SimpleNamespace(is_set=bool, wait=lambda seconds: False, set=bool))
+    monkeypatch.setattr(host, "_try_connecting", refuse)
+    assert not host._reconnect()
+    assert tries_s[:9] == [0, 1, 2, 3, 4, 5, 12, 19, 26]
+    assert min(sixth - first for first, sixth in zip(tries_s[5:], tries_s[10:], strict=False)) > 30
+
+
+def test_small_packets_are_sent_at_once(host):
+    assert host._socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
+def test_a_timeout_after_a_refused_key_is_no_refusal_of_the_login(sshd, link, tmp_path, monkeypatch):
+    monkeypatch.setattr(ssh, "CONNECT_S", 2)
+    pinned = known_address(tmp_path, "127.0.0.1", link.port, sshd.login, sshd.host_key)
+    (tmp_path / "other").write_text(KeyPair.make().private)
+    keys = [str(tmp_path / "other"), str(pinned.identity)]
+    address = ssh.Address(
+        host="127.0.0.1", port=link.port, other_identities=keys, other_known_hosts=[str(pinned.known_hosts)]
+    )
+
+    def fall_silent_at_the_right_key(username, key):
+        if key == load_key(sshd.login):
+            link.fall_silent()
+        return paramiko.AUTH_FAILED
+
+    sshd.check_auth_publickey = fall_silent_at_the_right_key
+    with pytest.raises(TransportError) as raised:
+        ssh.SshHost(address, "host").connect()
+    assert not isinstance(raised.value, LoginRefused)
+
+
+def read_uptime(address):
+    with closing(ssh.SshHost(address, "host")) as host:
+        return host.run(Command(argv=("uptime",), timeout_s=4)).stdout
+
+
+def test_the_time_in_which_the_lab_is_stopped_is_no_timeout(sshd, tmp_path):
+    address = known_address(tmp_path, "127.0.0.1", sshd.port, sshd.login, sshd.host_key)
+    child = Child(partial(read_uptime, address), fork=False)
+
+    def stop_the_lab_and_answer(program, default):
+        os.kill(child.process.pid, signal.SIGSTOP)
+        time.sleep(4.5)
+        os.kill(child.process.pid, signal.SIGCONT)
+        time.sleep(0.2)
+        return Answer("up")
+
+    sshd.answers = SimpleNamespace(get=stop_the_lab_and_answer)
+    child.start()
+    assert child.join() == "up"
