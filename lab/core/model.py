@@ -66,6 +66,8 @@ class LabError(Exception):
     """Base class of expected errors, which are reported as a message and an exit code."""
 
     exit_code = EXIT_NODE
+    is_reported = False
+    """Whether the message was already printed, because a long cleanup followed."""
 
 
 class UsageError(LabError):

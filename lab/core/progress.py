@@ -28,6 +28,9 @@ class Display:
         Where rows are not shown live, a new status becomes a line, unless another line has announced it.
         """
 
+    def update_count(self, row: str, status: str) -> None:
+        """Report a status that changes all the time, such as the bytes of an upload. Most of them are not shown."""
+
     def report_error(self, text: str) -> None:
         """Show an error after which the run continues, even if progress is switched off."""
         print(text, file=sys.stderr)

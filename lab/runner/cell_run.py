@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict
 
-from lab.core.model import Cell
+from lab.core.formatting import MIB
+from lab.core.model import Cell, TransportError
 from lab.kubernetes.contract import Cluster
 from lab.nodes.host import read_connected_s
 from lab.runner.bug_report import BugReport
@@ -38,6 +39,8 @@ class CellRun:
         self.is_kept = False
         self.has_aborted = False
         """Whether an error ended the measurement on this node. If so, the cluster may be broken."""
+        self.has_lost_connection = False
+        """Whether the lab has given up its connection to a droplet or an SSH host."""
         self.applied: dict[tuple[str, str], set[str]] = {}
         self.admissions: dict[str, str] = {}
         self._durations_s: dict[str, float] = {}
@@ -91,6 +94,20 @@ class CellRun:
         """Mark the progress line as "reconnecting" while SSH is down, or remove the mark. Any thread may call this."""
         self._is_reconnecting = is_reconnecting
         self.lab.display.update(self.cell.label, self._format_status())
+
+    def report_lost_connection(self, error: TransportError) -> None:
+        """Print why the lab no longer waits for the connection, and take "reconnecting" out of the progress line."""
+        self.lab.display.report_error(f"{self.cell.label}: {self.lab.mask(str(error))}")
+        error.is_reported = True
+        self.has_lost_connection = True
+        self._is_reconnecting = False
+        self._status = "trying to save the node's logs"
+        self.lab.display.pause(self.cell.label, self._status)
+
+    def show_upload(self, sent_bytes: int, total_bytes: int) -> None:
+        """Show in the node's progress line how much of Kubernetes and the images has been sent to the node."""
+        self._status = f"uploading, {sent_bytes // MIB} of {total_bytes // MIB} MiB"
+        self.lab.display.update_count(self.cell.label, self._format_status())
 
     def _format_status(self) -> str:
         return f"reconnecting ({self._status})" if self._is_reconnecting else self._status

@@ -41,7 +41,12 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
     run = CellRun(cell, stages, plan, lab)
     with _create_and_delete_node(run) as node:
         try:
-            with _save_logs_on_failure(node, run), _report_outages(node, run), _confine(node, run):
+            with (
+                _save_logs_on_failure(node, run),
+                _report_connection(node, run),
+                _name_phase_of_outage(run),
+                _confine(node, run),
+            ):
                 _finish_boot(node, run)
                 _install_kubernetes(node, run)
                 _start_services(node, run)
@@ -59,6 +64,8 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
             if run.should_keep_node():
                 with uninterrupted(run.log):
                     _keep_node(node, run, on_kept)
+            elif run.has_lost_connection:
+                _announce_deletion(node, run)
 
 
 @contextmanager
@@ -153,13 +160,26 @@ def _save_bug_report(node: Node, run: CellRun) -> None:
 
 
 @contextmanager
-def _report_outages(node: Node, run: CellRun) -> Iterator[None]:
-    """Show "reconnecting" in the progress line while SSH to the node is down during the ``with`` block.
+def _report_connection(node: Node, run: CellRun) -> Iterator[None]:
+    """Show the uploads to a droplet or an SSH host, and the outages of its connection, during the ``with`` block.
 
-    If the lab cannot reconnect, add the current phase, such as "the cpu stage", to the ConnectionLost error.
+    If the lab gives the connection up, print the error at once: the cleanup that follows can take many minutes.
     """
-    if isinstance(node.host, RemoteHost):
-        node.host.on_reconnecting = run.show_reconnecting
+    if not isinstance(node.host, RemoteHost):
+        yield
+        return
+    node.host.on_reconnecting = run.show_reconnecting
+    node.host.on_upload = run.show_upload
+    try:
+        yield
+    except TransportError as error:
+        run.report_lost_connection(error)
+        raise
+
+
+@contextmanager
+def _name_phase_of_outage(run: CellRun) -> Iterator[None]:
+    """Add the current phase, such as "the cpu stage", to a ConnectionLost error of the ``with`` block."""
     try:
         yield
     except ConnectionLost as error:
@@ -182,6 +202,8 @@ def _confine(node: Node, run: CellRun) -> Iterator[None]:
 
 def _finish_boot(node: Node, run: CellRun) -> None:
     node.set_up()
+    if not run.lab.provider.is_local:
+        run.show_status("install", "installing Kubernetes")
     run.end_phase("boot")
 
 
@@ -238,6 +260,18 @@ def _check_node(node: Node, run: CellRun) -> None:
     run.get_cluster().check_node(run.lab.experiment, is_fresh=True)
     run.end_phase("install")
     run.log(f"Kubernetes is ready on {node.id}")
+
+
+def _announce_deletion(node: Node, run: CellRun) -> None:
+    """Say what the lab waits for after it has given up a connection. The same outage may delay the deletion."""
+    display = run.lab.display
+    rental = run.lab.provider.last_rental
+    action = f"deleting the {rental.noun} {node.id}" if rental else f"removing Kubernetes from {node.host.name}"
+    display.pause(run.cell.label, action)
+    display.notify(
+        f"{run.cell.label}: {action}, which can take several minutes. "
+        "If you kill the lab, `lab gc` on this machine finishes that"
+    )
 
 
 def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:

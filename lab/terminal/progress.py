@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 REDRAW_S = 1.0
+COUNT_LINE_S = 30.0
+"""Without live rows, a count such as the bytes of an upload gets at most one line in this time."""
 MAX_DATAGRAM = 1 << 18
 
 
@@ -93,6 +95,7 @@ class TerminalDisplay(Display):
         self._closing_line = ""
         self._rentals: list[Rental] = []
         self._statuses: dict[str, str] = {}
+        self._next_counts_s: dict[str, float] = {}
 
     def say(self, text: str) -> None:
         """Print a line that stays on the screen, with the elapsed time. During a build, only warnings stay."""
@@ -148,6 +151,13 @@ class TerminalDisplay(Display):
         if not is_announced and status != self._statuses.get(row):
             self.say(f"{row}: {status}")
         self._statuses[row] = status
+
+    def update_count(self, row: str, status: str) -> None:
+        """See :class:`lab.core.progress.Display`."""
+        now_s = time.monotonic()
+        if now_s >= self._next_counts_s.get(row, now_s):
+            self._next_counts_s[row] = now_s + (REDRAW_S if self._channel else COUNT_LINE_S)
+            self.update(row, status)
 
     def pause(self, row: str, status: str) -> None:
         """See :class:`lab.core.progress.Display`."""

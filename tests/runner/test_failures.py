@@ -22,9 +22,12 @@ from lab.core.model import (
     NodeFault,
     TransportError,
 )
+from lab.core.rentals import RentalState
 from lab.core.signals import GRACE_S, compute_grace_s, interrupt_on_signal
 from lab.kubernetes.upstream.addons import Addons
+from lab.nodes.digitalocean.provider import make_rental
 from lab.nodes.local import kernel
+from lab.nodes.remote.host import RemoteHost
 from lab.nodes.ssh import KeyPair
 from lab.results.identity.revisions import CURRENT, find_revision
 from lab.runner.lifecycle import measure_cell
@@ -274,7 +277,7 @@ def test_an_attempt_records_the_revision_that_measured_it(lab):
 
 
 @pytest.mark.parametrize(("price", "reason"), [("0", "go on running"), ("0.03571", "$0.036 an hour")])
-def test_a_second_ctrl_c_says_why_the_lab_goes_on(lab, notes, price, reason):
+def test_each_ctrl_c_says_why_the_lab_goes_on(lab, notes, price, reason):
     answers = []
 
     def answer(text):
@@ -286,8 +289,9 @@ def test_a_second_ctrl_c_says_why_the_lab_goes_on(lab, notes, price, reason):
         time.sleep(20)
 
     def interrupt_again():
-        os.kill(os.getppid(), signal.SIGINT)
         notes.wait_for("answered", 1)
+        os.kill(os.getppid(), signal.SIGINT)
+        notes.wait_for("answered", 2)
 
     lab.provider.price = Decimal(price)
     lab.provider.removing = interrupt_again
@@ -296,9 +300,8 @@ def test_a_second_ctrl_c_says_why_the_lab_goes_on(lab, notes, price, reason):
     with pytest.raises(Interrupted), interrupt_on_signal():
         run(plan(replaying("class", interrupt_the_run)), lab)
 
-    assert notes.read() == ["made", "answered", "gone"]
-    assert reason in answers[0]
-    assert "`lab gc`" in answers[0]
+    assert notes.read() == ["made", "answered", "answered", "gone"]
+    assert all(reason in answer and "`lab gc`" in answer for answer in answers)
 
 
 def test_the_grace_period_after_ctrl_c_does_not_limit_the_hand_over(lab, notes):
@@ -310,3 +313,27 @@ def test_the_grace_period_after_ctrl_c_does_not_limit_the_hand_over(lab, notes):
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
     run(plan(replaying("class", interrupt), keep="always"), lab)
     assert notes.read() == ["made", "inf", "kept"]
+
+
+@pytest.fixture
+def shown(lab, notes, monkeypatch):
+    """The lines that the lab prints, in one order with the events of a droplet."""
+    for method in ("report_error", "notify"):
+        monkeypatch.setattr(lab.display, method, lambda text: notes.add(f"<{text}>"))
+    lab.provider.last_rental = make_rental(RentalState.UNCONFIRMED)
+    lab.provider.node_changes["host"] = Mock(spec=RemoteHost)
+    return lambda: notes.path.read_text().splitlines()
+
+
+@pytest.mark.parametrize("keep", ["never", "failed"])
+def test_a_lost_connection_is_reported_once_and_before_the_cleanup(lab, shown, keep, monkeypatch):
+    monkeypatch.setattr(type(lab), "mask", lambda self, text: text.replace("a Secret", "***"))
+    lost = ConnectionLost("had not returned (a Secret)")
+    assert run(plan(act_during("set-up", raising(lost), lab), keep=keep), lab, [].append) == EXIT_NODE
+
+    cause = "<v1.34.12: the connection to the node was lost during the installation, and had not returned (***)>"
+    deletion = (
+        "<v1.34.12: deleting the droplet v1.34.12, which can take several minutes. "
+        "If you kill the lab, `lab gc` on this machine finishes that>"
+    )
+    assert shown() == (["made", cause, deletion, "gone"] if keep == "never" else ["made", cause, "kept"])

@@ -116,9 +116,8 @@ class Provider:
     def node(self, name, *, expires_s, files, keep):
         self.notes.add("made" if expires_s > time.time() + 600 else "made-but-expired")
         try:
-            yield Node(
-                id=name, provider="local", host=None, folder=self.notes.path.parent, facts={}, **self.node_changes
-            )
+            node = Node(id=name, provider="local", host=None, folder=self.notes.path.parent, facts={})
+            yield replace(node, **self.node_changes)
         finally:
             self.removing()
             self.notes.add("kept" if keep() else "gone")

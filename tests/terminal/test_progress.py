@@ -5,6 +5,7 @@ import pty
 import subprocess
 import sys
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 
@@ -106,3 +107,11 @@ def test_a_pipe_gets_no_status_that_another_line_has_announced(capsys):
 def test_log_lines_wrap_between_words_unless_they_are_commands():
     assert progress.wrap_line("[  0:01] booting v1-37-1-abcdef now", 24).split("\n")[1] == "         v1-37-1-abcdef"
     assert "\n" not in progress.wrap_line("[  0:01] kubectl --kubeconfig=admin get pods", 24)
+
+
+def test_without_a_terminal_a_count_gets_a_line_every_thirty_seconds(capsys, monkeypatch):
+    display = progress.TerminalDisplay()
+    for second in range(70):
+        monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=lambda second=second: second))
+        display.update_count("v1.37.1", f"uploading, {second} of 78 MiB")
+    assert [line.split()[-4] for line in capsys.readouterr().err.splitlines()] == ["0", "30", "60"]
