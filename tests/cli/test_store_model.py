@@ -122,8 +122,8 @@ def find_serials(text):
     return {int(serial) for serial in SERIAL.findall(text)}
 
 
-def read_serials(measured):
-    return find_serials(measured.attempt.raw()["pods.json"]) if measured else set()
+def read_serials(reading):
+    return find_serials(reading.raw()["pods.json"]) if reading else set()
 
 
 def read_request(folder):
