@@ -146,7 +146,7 @@ def _build_join_job(results: Path, argument: str) -> dict[str, Any]:
             {
                 "if": "always()",
                 "uses": "actions/upload-artifact@v7",
-                # Without the .gitignore of each cell, Git could take only a part of an attempt.
+                # Without the .gitignore of each attempt, Git could take only a part of an attempt.
                 "with": {"name": "results", "path": str(results), "include-hidden-files": True},
             },
         ],
