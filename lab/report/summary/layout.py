@@ -17,6 +17,7 @@ from lab.report.article import reproduction
 from lab.report.article.findings import list_findings
 from lab.report.explanations import explain_stage
 from lab.report.kinds import describe_further_kinds
+from lab.report.method import describe_stage_method
 from lab.report.omissions import describe_omissions, describe_set_aside, suggest_missing
 from lab.report.opening import format_title
 from lab.report.summary import remarks
@@ -204,6 +205,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         yield Heading(level, title, name if is_first else "")
         if name != answering_stage:
             yield from _say(analysis.headlines.get(name, []))
+        yield from _say(describe_stage_method(comparison))
         yield from _say(explain_stage(comparison, analysis.labels))
         yield from _lay_out_grids(grids["main"] + grids["explanation"])
         for caption, line in quote_rankings(comparison):
