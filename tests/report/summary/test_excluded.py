@@ -1,0 +1,25 @@
+"""The summary's list of excluded attempts."""
+
+from dataclasses import replace
+
+from lab.claims import history
+from lab.experiment.loading import read_experiment
+from lab.report.summary.remarks import list_excluded
+from lab.results.grid import build_grid
+from lab.results.reading import read_all
+from tests.conftest import ROOT
+from tests.helpers import bundled_results
+
+
+def test_excluded_attempts_of_the_user_precede_those_of_the_reference():
+    attempt = bundled_results.list_attempts()[0]
+    (reference,) = read_all([attempt], history.read(ROOT / "CLAIM.md"))
+    later = "2030-01-01T00:00:00+00:00"
+    own = [
+        replace(reference, is_reference=False, run_id=name, path=reference.path.with_name(name), started=later)
+        for name in ("first", "second")
+    ]
+
+    lines = list_excluded(build_grid([reference, *own], read_experiment(ROOT)))
+
+    assert ["(reference)" in line for line in lines] == [False, True]
