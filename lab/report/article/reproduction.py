@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from lab.claims.language import applies
@@ -41,7 +41,7 @@ def describe_for_report(analysis: Analysis) -> str:
 
 
 def list_sentences(analysis: Analysis) -> list[str]:
-    """Return the answer, the worst news first, and then what it leaves open.
+    """Return the answer, the worst news first. What could not be judged follows it directly.
 
     Only a cell with the bug can reproduce a finding. One with the fix reproduces what the article measured with it.
     """
@@ -56,19 +56,21 @@ def list_sentences(analysis: Analysis) -> list[str]:
     falsified = _select(results, Verdict.FALSIFIED)
     reproduced = _select(with_bug, *PASSING)
     fixed = _select(with_fix, *PASSING)
-    measured = len(falsified.keys() | {result.stage for result in with_bug})
-    sentences = _state_answer(falsified, reproduced, measured) if with_bug or falsified or not fixed else []
-    if not falsified and _repeats_stages(fixed, reproduced):
+    not_judged = _explain_not_judged(analysis, results)
+    sentences = []
+    if with_bug or falsified or not fixed:
+        sentences.append(_state_answer(falsified, reproduced, {result.stage for result in with_bug}))
+    if falsified and reproduced:
+        sentences.append(f"Reproduced: {_name(reproduced)}.")
+    if not (falsified or not_judged) and _repeats_stages(fixed, reproduced):
         stages = "stage" if len(fixed) == 1 else "stages"
         versions = _name_common_versions(fixed)
         sentences.append(f"In the same {stages}, its results with the fix were reproduced on {versions}.")
     elif fixed:
-        owner = "Its" if sentences else "The article's"
+        owner = "Its" if sentences and not not_judged else "The article's"
         sentences.append(f"{owner} results with the fix were reproduced{_locate(fixed)}.")
-    if unknown := _select(results, Verdict.UNKNOWN):
-        sentences.append(f"Unknown: {_name(unknown)}.")
-    if edited := _select(results, None):
-        sentences.append(f"Not judged, because the pods or claims have changed: {_name(edited)}.")
+    answer, *others = sentences
+    sentences = [answer, *not_judged, *others]
     cells = [cell for group in analysis.groups_of_owner for cell in group.cells]
     if not analysis.is_partial and not any(map(article.has_bug, cells)):
         sentences.append("No version with the bug was measured.")
@@ -103,30 +105,40 @@ def _select(results: Sequence[Result], *verdicts: Verdict | None) -> CellsByStag
     return group_pairs((result.stage, result.cell) for result in results if result.verdict in verdicts)
 
 
-def _state_answer(falsified: CellsByStage, reproduced: CellsByStage, measured: int) -> list[str]:
-    if falsified:
-        sentences = [f"{_count(falsified, measured)} not reproduced{_locate(falsified)}."]
-        if reproduced:
-            sentences.append(f"Reproduced: {_name(reproduced)}.")
-        return sentences
-    if reproduced:
-        return [f"{_count(reproduced, measured)} reproduced{_locate(reproduced)}."]
-    return ["These results cannot tell whether the article's five findings hold."]
+def _explain_not_judged(analysis: Analysis, results: Sequence[Result]) -> list[str]:
+    """Return a sentence for each reason why a finding was measured, but neither reproduced nor falsified."""
+    changed = _select(results, None)
+    same_pods = {stage for stage in changed if article_values.has_same_pods(analysis.group.tables[stage])}
+    by_reason = {
+        "the pods have changed": {stage: cells for stage, cells in changed.items() if stage not in same_pods},
+        "the claims have changed": {stage: cells for stage, cells in changed.items() if stage in same_pods},
+        "a verdict is unknown": _select(results, Verdict.UNKNOWN),
+    }
+    return [f"Not judged, because {reason}: {_name(stages)}." for reason, stages in by_reason.items() if stages]
 
 
-def _count(cells_by_stage: CellsByStage, measured: int) -> str:
-    """Begin a sentence about some of the findings that were measured. The others are neither reproduced nor lost."""
-    number = len(cells_by_stage)
-    verb = "was" if number == 1 else "were"
+def _state_answer(falsified: CellsByStage, reproduced: CellsByStage, measured: Set[str]) -> str:
+    """Count the falsified findings, or else the reproduced ones. ``measured`` has the stages that ran with the bug."""
+    judged = falsified.keys() | reproduced.keys()
+    if not judged:
+        return "These results cannot tell whether the article's five findings hold."
+    counted = falsified or reproduced
+    subject = _count(len(counted), len(judged), is_all_judged=measured <= judged)
+    verb = "was" if len(counted) == 1 else "were"
+    return f"{subject} {verb} {'not ' if falsified else ''}reproduced{_locate(counted)}."
+
+
+def _count(number: int, judged: int, *, is_all_judged: bool) -> str:
+    """Return the subject of the answer, such as ``1 of the 3 findings that could be judged``."""
     if number == len(article.FINDINGS):
-        return "All five findings of the article were"
-    if measured == len(article.FINDINGS):
-        return f"{number} of the article's five findings {verb}"
-    if measured == 1:
-        return "The one measured finding of the article was"
-    if number == measured:
-        return f"The {measured} measured findings of the article were"
-    return f"{number} of the {measured} measured findings of the article {verb}"
+        return "All five findings of the article"
+    if judged == len(article.FINDINGS):
+        return f"{number} of the article's five findings"
+    noun = "finding" if judged == 1 else "findings"
+    findings = f"measured {noun} of the article" if is_all_judged else f"{noun} that could be judged"
+    if judged == 1:
+        return f"The one {findings}"
+    return f"The {judged} {findings}" if number == judged else f"{number} of the {judged} {findings}"
 
 
 def _locate(cells_by_stage: CellsByStage) -> str:

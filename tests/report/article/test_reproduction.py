@@ -1,6 +1,8 @@
 """The sentences that say which of the article's five findings were reproduced."""
 
 import html
+import re
+import shutil
 from dataclasses import replace
 
 import pytest
@@ -116,14 +118,42 @@ def test_a_falsified_fix_or_control_counts_too(reference, label, claim):
 def test_an_unknown_finding(reference):
     readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", verdict=Verdict.UNKNOWN)
     assert say(readings) == [
-        f"4 of the article's five findings were reproduced: {WITHOUT_CPU} on v1.34.12.",
-        "Unknown: cpu on v1.34.12.",
+        f"The 4 findings that could be judged were reproduced: {WITHOUT_CPU} on v1.34.12.",
+        "Not judged, because a verdict is unknown: cpu on v1.34.12.",
     ]
 
 
 def test_an_edited_claim_reproduces_nothing(reference):
     readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", claim_digest="edited")
-    assert say(readings)[1:] == ["Not judged, because the pods or claims have changed: cpu on v1.34.12."]
+    assert say(readings) == [
+        f"The 4 findings that could be judged were reproduced: {WITHOUT_CPU} on v1.34.12.",
+        "Not judged, because the claims have changed: cpu on v1.34.12.",
+    ]
+
+
+def test_a_stage_with_an_added_pod_is_not_counted(reference, tmp_path):
+    shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
+    cases = tmp_path / "manifests/cases.toml"
+    cases.write_text(re.sub(r'(?m)^(class = .*"plr-burstable")', r'\1, "evict-be"', cases.read_text()))
+    experiment = read_experiment(tmp_path)
+    grid = build_grid(measure(reference, AFFECTED, FIXED), experiment)
+    (analysis,) = build_analyses(grid.groups, CLAIMS.claims, experiment)
+
+    assert list_sentences(analysis) == [
+        "The 4 findings that could be judged were reproduced: kernel, cpu, quota and eviction on v1.34.12.",
+        "Not judged, because the pods have changed: class on v1.34.12 and v1.37.1.",
+        "The article's results with the fix were reproduced: kernel, cpu, quota and eviction on v1.37.1.",
+    ]
+
+
+def test_a_falsified_finding_is_counted_among_the_judged_ones(reference):
+    readings = change(measure(reference, AFFECTED), AFFECTED, "cpu-starved", verdict=Verdict.FALSIFIED)
+    readings = change(readings, AFFECTED, "quota-controls", claim_digest="edited")
+    assert say(readings) == [
+        "1 of the 4 findings that could be judged was not reproduced: cpu on v1.34.12.",
+        "Not judged, because the claims have changed: quota on v1.34.12.",
+        "Reproduced: class, kernel and eviction on v1.34.12.",
+    ]
 
 
 def test_a_single_stage(reference):
