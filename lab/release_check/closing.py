@@ -94,7 +94,7 @@ def _show_version_changes(before: str, now: str, findings: Findings) -> None:
 def _show_slowed(findings: Findings) -> None:
     if not findings.slowed:
         return
-    console.show(shared_cores.describe([quantity for _, quantity in findings.slowed]))
+    console.show(shared_cores.describe([quantity for _, quantity in findings.slowed], has_commands=True))
     attempts = []
     for pair, quantity in findings.slowed:
         attempts += [(pair.now.folder, job.read_stages()[quantity.key[0]]) for job in (pair.before, pair.now)]

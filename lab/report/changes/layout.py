@@ -50,7 +50,7 @@ MAX_CLAUSES = 3
 MAX_NAMES = 4
 MAX_CONSEQUENCES = 8
 TIMED = "(seen once)"
-TIMED_LEGEND = f"{TIMED}: measured once on each side, so timing can be the cause."
+TIMED_LEGEND = f"{TIMED}: a side has one measurement, so timing can be the cause."
 _ON_ONE_LINE = (Effect.KEPT, Effect.DROPPED)
 _MOST_ENTRIES = {Effect.LIMITS: 6, Effect.BEHAVIOUR: 6, Effect.KEPT: 3, Effect.STORED: 3}
 """A brief list only names the topics of the further entries under these headings."""

@@ -39,6 +39,8 @@ class Quantity:
     rule: Rule = EXACT
     reference: tuple[bool, bool] = (False, False)
     """For each side, whether the value came with the lab."""
+    published: tuple[bool, bool] = (False, False)
+    """For each side, whether the value is from a file of published values. Such a number may be a median."""
     description: Description = field(default=Description(), compare=False)
     """Its source is in the attempt of the second side."""
     answer: Difference | None = None
@@ -94,10 +96,11 @@ class Quantity:
     @property
     def is_timed(self) -> bool:
         """Whether timing may have decided it: it is no setting, and a side has measured it only once."""
-        measurements = min(len(self.a), len(self.b))
+        sides = zip((self.a, self.b), self.published, strict=True)
+        measurements = [len(points) for points, is_published in sides if not is_published]
         if self.rule.is_aggregate:
-            measurements *= self.repetitions
-        return not self.rule.is_setting and measurements == 1
+            measurements = [number * self.repetitions for number in measurements]
+        return not self.rule.is_setting and min(measurements, default=0) == 1
 
     @property
     def is_class(self) -> bool:

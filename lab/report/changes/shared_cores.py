@@ -124,14 +124,15 @@ def _add_up(losses: Sequence[Loss], start_s: float, end_s: float) -> float:
     return lost_s
 
 
-def describe(quantities: Sequence[Quantity]) -> str:
-    """Return the sentences that stand before the commands."""
+def describe(quantities: Sequence[Quantity], *, has_commands: bool) -> str:
+    """Return a sentence about these times, and one that introduces the commands if there are any."""
     differences = count(len(quantities), "difference")
     names = join_names([quantity.subject for quantity in quantities], MAX_NAMES)
-    return (
+    text = (
         f"Not counted as a change: {differences} in time ({names}) that shared cores, or a node's confinement to "
-        "one core or its timer slack, can explain. To measure each version alone, run this on an idle machine:"
+        "one core or its timer slack, can explain."
     )
+    return f"{text} To measure each version alone, run this on an idle machine:" if has_commands else text
 
 
 def format_commands(attempts: Iterable[Reading], location: Sequence[str]) -> list[str]:

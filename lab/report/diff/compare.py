@@ -101,7 +101,7 @@ class Diff:
     unpaired: tuple[Sequence[str], Sequence[str]] = ((), ())
     """For each side, its versions and stages that the other side lacks."""
     to_measure_alone: Sequence[Reading] = ()
-    """The attempts of both sides with a difference in time that shared cores can explain."""
+    """The user's attempts with a difference in time that shared cores can explain. The reference is not theirs."""
 
     @property
     def answer_rows(self) -> list[Quantity]:
@@ -281,7 +281,7 @@ def _list_slowed_attempts(rows: Sequence[Quantity], pairs: Sequence[Pair], label
     for pair, label in zip(pairs, labels, strict=True):
         for cell in pair:
             attempts += [attempt for stage, attempt in cell.attempts.items() if (stage, label) in slowed]
-    return attempts
+    return [attempt for attempt in attempts if not attempt.is_reference]
 
 
 def _are_copies(a: Side, b: Side) -> bool:
@@ -420,10 +420,11 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
         descriptions |= {**left.descriptions, **right.descriptions}
         for key in keys:
             merged.setdefault(_pair_values(key, left, right), []).append(label)
+    published = (a.is_published, b.is_published)
     rows = []
     for quantity, versions in merged.items():
         description = descriptions.get(quantity.key, Description())
-        rows.append(replace(quantity, versions=tuple(versions), description=description))
+        rows.append(replace(quantity, versions=tuple(versions), published=published, description=description))
     # A quantity stands where it last occurs.
     all_keys = chain.from_iterable(cell.points for cell in (*a.cells, *b.cells))
     positions = {key: position for position, key in enumerate(all_keys)}

@@ -71,7 +71,8 @@ def write(
         closing.append(f"Other experiments: {other_changes}.")
     lines = lay_out(entries, Layout(is_brief=is_brief, mark=mark), closing)
     lines += [Line(printable(text)) for text in _describe_one_sided(diff, is_brief)]
-    lines += _describe_slowed(diff, is_brief)
+    commands = shared_cores.format_commands(diff.to_measure_alone, location)
+    lines += _describe_slowed(diff, is_brief, has_commands=bool(commands))
     effects = [effect for effect in diff.effects if effect.a.format() != effect.b.format()]
     if is_brief:
         effects = [effect for effect in effects if not effect.is_noise]
@@ -84,7 +85,7 @@ def write(
         opening=[Line(printable(text)) for text in opening],
         effects="" if is_one_line else _format_effects(diff, effects),
         lines=lines,
-        commands=[printable(command) for command in shared_cores.format_commands(diff.to_measure_alone, location)],
+        commands=[printable(command) for command in commands],
     )
 
 
@@ -133,14 +134,14 @@ def _describe_counts(diff: Diff, is_brief: bool) -> str:
     return text
 
 
-def _describe_slowed(diff: Diff, is_brief: bool) -> Iterator[Line]:
+def _describe_slowed(diff: Diff, is_brief: bool, *, has_commands: bool) -> Iterator[Line]:
     slowed = diff.list_slowed()
     if not slowed:
         return
     if not is_brief:
         yield Line("Times that shared cores can explain", is_heading=True)
         yield from (Line(printable(_format_time(diff, row)), 1) for row in slowed)
-    yield Line(printable(shared_cores.describe(slowed)))
+    yield Line(printable(shared_cores.describe(slowed, has_commands=has_commands)))
 
 
 def _format_time(diff: Diff, row: Quantity) -> str:

@@ -10,6 +10,7 @@ from lab.cli.reader import open_results
 from lab.core.model import Cell, Gate
 from lab.report.changes import shared_cores
 from lab.report.changes.shared_cores import format_commands
+from lab.report.changes.sides import load_published
 from lab.report.diff import compare as diff
 from lab.report.diff import text as diff_text
 from lab.report.diff.side_names import load_sides
@@ -55,15 +56,13 @@ def get_attempt(stage):
 @pytest.mark.exhaustive
 def test_the_schedule_of_the_reference_is_no_change(capfd):
     arguments = (SHARED, ALONE, "--experiment", ROOT)
-    command = f"lab run {ROOT} --versions {SHARED},{ALONE} --stages eviction --parallel 1 --provider local"
     brief = read_diff(capfd, *arguments)
     values = json.loads(run_diff(capfd, *arguments, "--json"))["values"]
     [row] = [row for row in values if (row["stage"], row["pod"], row["quantity"]) == EVICTION]
 
     assert "1 pod has other limits" in brief
     assert "21.9" not in brief
-    assert brief.endswith(command)
-    assert f"```sh\n{command}\n```" in run_diff(capfd, *arguments, "-o", "markdown")
+    assert brief.endswith("can explain.")
     assert "evicted after: 43 (38.3 to 48.1) s → 21.9 (21.4 to 23.6) s" in read_diff(capfd, *arguments, "--verbose")
     assert (row["change"], row["b"]) == ("shared_cores", [21.9, 23.6, 21.4])
 
@@ -166,3 +165,33 @@ def test_the_worst_period_has_a_share_of_the_sample_in_which_it_ends(seconds, lo
     samples = [(40, 50, 6), (0, 10, 1), (10, 20, 8), (20, 30, 4)]
     losses = [shared_cores.Loss(*sample) for sample in samples]
     assert shared_cores._find_largest_loss_s(losses, seconds) == lost_s
+
+
+@pytest.mark.parametrize("own", [[], [SHARED], [SHARED, ALONE]], ids=["none", "one", "both"])
+def test_only_the_users_versions_are_to_be_measured_again(own):
+    experiment, sides = load(".")
+    edited = []
+    for side in sides:
+        [cell] = side.cells
+        attempt = replace(cell.attempts["eviction"], is_reference=cell.cell.version not in own)
+        edited.append(replace(side, cells=[replace(cell, attempts={**cell.attempts, "eviction": attempt})]))
+
+    text = diff_text.write(diff.compare(*edited, experiment)).format_markdown()
+
+    command = f"```sh\nlab run --versions {','.join(own)} --stages eviction --parallel 1 --provider local\n```"
+    assert "Not counted as a change" in text
+    assert text.endswith(f"idle machine:\n\n{command}\n" if own else "can explain.\n")
+
+
+@pytest.mark.parametrize(("cores", "is_marked"), [([0.30, 0.31, 0.32], False), ([0.30], True)])
+def test_a_published_median_is_not_one_measurement(cores, is_marked):
+    experiment, (side, _) = load(".")
+    key = ("cpu", "cpu-ctl", "CPU received")
+    [cell] = side.cells
+    measured = replace(side, cells=[replace(cell, points={key: cores})])
+
+    result = diff.compare(load_published(ROOT / "results/published.toml"), measured, experiment)
+
+    text = diff_text.write(result).format_markdown()
+    assert "CPU received: 0.577 cores" in text
+    assert ("(seen once)" in text) == is_marked
