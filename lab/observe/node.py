@@ -120,7 +120,8 @@ class NodeSnapshot:
     parents: Mapping[str, ObservedCgroup]
     parents_expected: Mapping[str, int]
     behaviour: Behaviour
-    container_formula: str
+    container_formula: cgroups.WeightFormula
+    runc_version: str
     has_reserved_memory: bool = False
 
 
@@ -159,7 +160,8 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
         parents=_observe_parents(records),
         parents_expected=_compute_parent_weights(all_pods, facts.cpus * 1000 - _compute_reserved_milli(config)),
         behaviour=behaviour,
-        container_formula=f"{node.formula.name} (runc {facts.runc})",
+        container_formula=node.formula,
+        runc_version=facts.runc,
         has_reserved_memory=any("memory" in config.get(key, ()) for key in ("kubeReserved", "systemReserved")),
     )
 

@@ -20,7 +20,7 @@ from lab.observe.node import (
     list_mismatches,
 )
 from lab.observe.turns import parse_turns
-from lab.rules.cgroups import MEMORY_MAX, WEIGHT
+from lab.rules.cgroups import LINEAR, MEMORY_MAX, WEIGHT, milli_cpu_to_shares
 from lab.stages import qos_class
 from lab.stages.common.collecting import inside, snapshot
 from lab.stages.common.collecting.context import POD_START_S, StageContext
@@ -203,9 +203,14 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
 
 
 def remarks(node: NodeSnapshot) -> list[str]:
-    """Return a note that names the formulas by which CPU requests become ``cpu.weight`` for pods and containers."""
+    """Return a note that shows by an example how a CPU request becomes the ``cpu.weight`` of a pod and a container."""
+    shares = milli_cpu_to_shares(100)
+    pod_weight = LINEAR.weight(shares)
+    container_weight = node.container_formula.weight(shares)
+    manner = "in the same way" if node.container_formula == LINEAR else "differently"
     return [
-        f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers"
+        f"The kubelet and runc {node.runc_version} convert a CPU request to {WEIGHT} {manner}, "
+        f"so 100m gives a pod {pod_weight} and its container {container_weight}"
     ]
 
 

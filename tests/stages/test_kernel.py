@@ -128,6 +128,22 @@ def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     assert re.findall(r"\d+", note) == ["17", "4"], "the observed and the computed weight"
 
 
+@pytest.mark.parametrize(
+    ("runc", "words"),
+    [
+        ("1.3.6", "differently, so 100m gives a pod 4 and its container 17"),
+        ("1.2.6", "in the same way, so 100m gives a pod 4 and its container 4"),
+    ],
+)
+def test_the_remark_on_weights_follows_the_version_of_runc(runc, words):
+    raw = load("v1.37.1", "kernel")
+    raw["node-facts.txt"] = re.sub(r"runc version \S+", f"runc version {runc}", raw["node-facts.txt"])
+
+    (remark,) = kernel.remarks(kernel.STAGE.parse(raw))
+
+    assert remark == f"The kubelet and runc {runc} convert a CPU request to cpu.weight {words}"
+
+
 def test_a_swap_limit_of_zero_is_news_for_a_pod_but_not_for_a_container():
     raw = load("v1.37.1", STAGE)
     set_file("plr-burstable", "pod", "memory.swap.max", "0")(raw)

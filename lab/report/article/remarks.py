@@ -19,7 +19,6 @@ RULE = (
     f"A share of CPU agrees if it is off the article's by at most {TOLERANCE:.0%} of the larger number, "
     f"or by {SHARE_NOISE * 100:.0f} percentage points; all else in this table must be equal."
 )
-STAGE_TABLES = "In the tables of the stages, a remark gives the value of `published.toml` unless it is identical."
 NOT_RECORDED = "not recorded"
 INPUT_NAMES = {
     "vcpus": "number of CPUs",
@@ -79,7 +78,6 @@ def describe_method(analysis: Analysis, cells: Sequence[Cell]) -> str:
     sentences = [_describe_setup(analysis, findings), _describe_versions(cells), RULE]
     if not all(outcome.published for finding in findings for outcome in finding.outcomes):
         sentences.append(f"`{PLACEHOLDER}`: the article gives no value.")
-    sentences.append(STAGE_TABLES)
     return " ".join(sentence for sentence in sentences if sentence)
 
 
