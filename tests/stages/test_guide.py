@@ -3,6 +3,7 @@
 import json
 import re
 import sys
+import textwrap
 
 import pytest
 
@@ -15,10 +16,11 @@ from tests.helpers.raw import decide, read_raw
 from tests.stages.requests import responses
 from tests.stages.requests.recording import record
 from tests.stages.requests.scenarios import WEB, Scenario
+from tests.stages.requests.test_stamped_scripts import find_unstamped
 
 GUIDE = (ROOT / "contributing/stages.md").read_text()
 (CLAIM,) = re.findall(r"(?s)```yaml\n.*?```\n", GUIDE)
-(SOURCE,) = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
+SOURCE, RESPONSE = map(textwrap.dedent, re.findall(r"(?s)```python\n(.*?) *```", GUIDE))
 
 
 @pytest.fixture
@@ -33,13 +35,15 @@ def stage(tmp_path_factory, monkeypatch):
     del sys.modules["lab.stages.nofile"]
 
 
-def test_it_starts_each_pod_and_saves_its_output(stage, tmp_path, monkeypatch):
-    read_limits = re.compile(r"sh -c .*/limits.*"), lambda cluster, stdin: "Max open files 1024 4096 files\n"
-    monkeypatch.setattr(responses, "RESPONSES", [read_limits, *responses.RESPONSES])
+def test_it_starts_each_pod_and_saves_its_output(stage, tmp_path, tmp_path_factory, monkeypatch):
+    monkeypatch.setattr(responses, "RESPONSES", list(responses.RESPONSES))
+    exec(RESPONSE, {"responds_to": responses.responds_to})
+    scenario = Scenario(stage=stage.name)
 
-    transcript, _ = record(Scenario(stage=stage.name), tmp_path)
+    transcript, _ = record(scenario, tmp_path)
 
     assert "save web.limits.txt" in transcript
+    assert find_unstamped(scenario, stage, tmp_path_factory.mktemp("scripts")) == set()
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The scenarios. Keep each to one behaviour: a ``Change`` that affects a scenario excuses every difference in it."""
+"""The scenarios. Keep each to one behaviour: a ``RevisionChange`` that affects one excuses every difference in it."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -1,17 +1,17 @@
 """What the lab does on a node cannot change unless stored attempts are set apart, or the author says why not.
 
 Each scenario runs a stage or the installation against a fake cluster. ``transcripts/`` has its requests, commands,
-sleeps and saved files, and ``history.toml`` ties each transcript to the identity of the scenario's attempts.
+sleeps and saved files, and ``ledger.toml`` ties each transcript to the identity of the scenario's attempts.
 
 If a test fails, read the diff and decide whether a result can differ:
 
 * In every attempt of a stage: increment the stage's ``version``.
-* In some attempts, or because of the installation: add a ``Change`` with a new revision to
+* In some attempts, or because of the installation: add a ``RevisionChange`` with a new revision to
   lab/results/identity/revisions.py.
 * In none, for example because only the fake changed: add ``--same-results "REASON"`` to the command below.
 
 Then run ``python -m tests.stages.requests.update [SCENARIO ...]`` and commit what it writes. To revise an update that
-is not committed yet, first restore ``history.toml`` with Git. Never edit the history or a transcript by hand.
+is not committed yet, first restore ``ledger.toml`` with Git. Never edit the history or a transcript by hand.
 
 A new stage, step action or wait condition needs an entry in ``scenarios.py``, and then the same command.
 ``responses.py`` says how to teach the fake a new request.
