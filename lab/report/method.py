@@ -10,6 +10,7 @@ import json
 import statistics
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from lab.core.formatting import count
 from lab.core.model import Raw
@@ -17,9 +18,9 @@ from lab.manifest.workloads import get_mapping
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.report.article.values import format_range
 from lab.report.versions import join_with_and
-from lab.results.reading import Reading
 from lab.results.tables import StageTable
-from lab.stages.cpu.observation import ValidWindow, group_cores, select_valid
+from lab.stages.cpu.observation import Shares, ValidWindow, group_cores, select_valid
+from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 from lab.stages.eviction.threshold import SIGNAL
 
@@ -29,7 +30,7 @@ DISABLED = ("0%", "100%")
 
 def describe_stage_method(table: StageTable) -> list[str]:
     """Return the sentences of the paragraph. There are none for another stage, or if nothing was measured."""
-    attempts = [attempt for attempt in table.attempts if attempt.observation is not None]
+    attempts = [(attempt.observation, attempt.raw()) for attempt in table.attempts if attempt.observation is not None]
     describe = _DESCRIBERS.get(table.stage)
     return list(describe(attempts)) if describe else []
 
@@ -62,16 +63,15 @@ def _read_cpu_load(raw: Raw, window: ValidWindow) -> CpuLoad:
     )
 
 
-def _describe_cpu(attempts: Sequence[Reading]) -> Iterator[str]:
+def _describe_cpu(attempts: Sequence[tuple[Shares, Raw]]) -> Iterator[str]:
     loads: list[CpuLoad] = []
     windows_per_pod: list[int] = []
-    for attempt in attempts:
-        raw = attempt.raw()
-        loads += [_read_cpu_load(raw, window) for window in select_valid(attempt.observation) if window]
-        windows_per_pod += map(len, group_cores(attempt.observation).values())
+    for shares, raw in attempts:
+        loads += [_read_cpu_load(raw, window) for window in select_valid(shares) if window]
+        windows_per_pod += map(len, group_cores(shares).values())
     if not loads:
         return
-    cpus = _format_amount([attempt.observation.cpus for attempt in attempts], "CPU", "CPUs")
+    cpus = _format_amount([shares.cpus for shares, _ in attempts], "CPU", "CPUs")
     own = _format_amount([load.pod_processes for load in loads], "busy process", "busy processes")
     competing = format_range([load.neighbour_processes for load in loads], "{:.0f}")
     yield f"On a node with {cpus}, one pod at a time ran {own} next to a neighbour pod that ran {competing}."
@@ -81,15 +81,14 @@ def _describe_cpu(attempts: Sequence[Reading]) -> Iterator[str]:
     yield f"Each pod has {_format_amount(windows_per_pod, 'valid measurement', 'valid measurements')} per version."
 
 
-def _describe_eviction(attempts: Sequence[Reading]) -> Iterator[str]:
+def _describe_eviction(attempts: Sequence[tuple[Evictions, Raw]]) -> Iterator[str]:
     repetitions: list[Repetition] = []
     repetitions_per_version: list[int] = []
     durations_s: list[float] = []
     thresholds: list[str] = []
-    for attempt in attempts:
-        raw = attempt.raw()
+    for evictions, raw in attempts:
         with_hog = []
-        for repetition in attempt.observation.repetitions:
+        for repetition in evictions.repetitions:
             if repetition.pods and (seconds := _read_hog_seconds(raw, repetition)) is not None:
                 with_hog.append(repetition)
                 durations_s.append(seconds)
@@ -154,7 +153,7 @@ def _describe_oom_kills(repetitions: Sequence[Repetition]) -> str:
     return f"OOM kills are read from the kernel's log and its `oom_kill` counters, which {result}."
 
 
-_DESCRIBERS: Mapping[str, Callable[[Sequence[Reading]], Iterator[str]]] = {
+_DESCRIBERS: Mapping[str, Callable[[Sequence[tuple[Any, Raw]]], Iterator[str]]] = {
     "cpu": _describe_cpu,
     "eviction": _describe_eviction,
 }
