@@ -6,7 +6,7 @@ import ast
 import functools
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import yaml
@@ -46,7 +46,7 @@ class EffectRow:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
-    """A claim that starts at ``line`` of CLAIM.md.
+    """A claim that starts at ``line`` of CLAIM.md, and has its ``predict`` key on ``predict_line``.
 
     ``headline`` is shown for the versions that support it, as :mod:`lab.claims.headlines` decides.
     ``effect`` is shown for every version, regardless of ``when``.
@@ -62,6 +62,7 @@ class Claim:
     headline: str | None = None
     effect: EffectRow | None = None
     line: int
+    predict_line: int = field(default=0, compare=False)
 
     @property
     def digest(self) -> str:
@@ -236,7 +237,8 @@ def _parse_claim(node: yaml.MappingNode, first_line: int) -> Claim:
     values = _parse_fields(node, first_line, _KEYS, _REQUIRED)
     if _KEBAB.fullmatch(values["id"]) is None:
         raise _make_error(line, f"id {values['id']!r} is not in kebab-case (example: empty-block-is-burstable)")
-    claim = Claim(**values, line=line)
+    predict_key = next(key for key, _ in node.value if key.value == "predict")
+    claim = Claim(**values, line=line, predict_line=first_line + predict_key.start_mark.line)
     for minor in range(28, 48):  # Report an invalid `when` now, not hours into a run.
         applies(claim, Cell(distro="upstream", version=f"v1.{minor}.0"))
     return claim

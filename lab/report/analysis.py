@@ -11,13 +11,14 @@ from datetime import date
 from functools import cached_property
 
 from lab.claims.headlines import VERSIONS, fill_headline, is_supported, join_values
-from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.claims.language import NOT_MEASURED, Claim
 from lab.core import node_scripts
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Judgement, Verdict
 from lab.experiment.model import Experiment
 from lab.report import article_claims as article
+from lab.report.article_order import explain_falsified, read_effect
 from lab.report.reruns import advise_reruns, plan_reruns
 from lab.report.versions import (
     REFERENCE,
@@ -39,6 +40,9 @@ from lab.stages.common.contract import Stage
 
 PLACEHOLDER = "-"
 ELSEWHERE = "see below"
+OUTDATED_MARK = " (outdated)"
+"""What follows the label of a row whose values predate an edit. The label itself identifies the row, and stays."""
+OUTDATED_NOTE = "Outdated: measured before an edit"
 MAX_REASON_CHARS = 200
 MAX_UNKNOWN_CHARS = 300
 """The reason for an UNKNOWN ends with what to do."""
@@ -56,6 +60,12 @@ class EffectRow:
     label: str
     stage: str
     texts: Sequence[tuple[str, bool | None]]
+    is_outdated: bool
+
+    @property
+    def mark(self) -> str:
+        """What every report prints after the label: ``OUTDATED_MARK``, or nothing."""
+        return OUTDATED_MARK if self.is_outdated else ""
 
     @property
     def has_bad_value(self) -> bool:
@@ -230,8 +240,8 @@ class Analysis:
         elif changes:
             versions += f" with {', '.join(changes)}"
         attempts = [attempt for attempt in self.group.attempts if attempt.stage == claim.stage]
-        views = {attempt.cell: attempt.view for attempt in attempts}
-        effects = [evaluate_effect(claim, cell, views.get(cell)) for cell in cells]
+        by_cell = {attempt.cell: attempt for attempt in attempts}
+        effects = [read_effect(claim, by_cell.get(cell)) for cell in cells]
         return fill_headline(claim.headline, versions, (text for text, _ in effects))
 
     def list_supporting_cells(self, claim: Claim) -> list[Cell]:
@@ -252,7 +262,7 @@ class Analysis:
             for judgement in attempt.judgements:
                 if judgement.claim != claim.id:
                     continue
-                effect, _ = evaluate_effect(claim, attempt.cell, attempt.view)
+                effect, _ = read_effect(claim, attempt)
                 # Earlier releases of the bundled CLAIM.md have this headline without the measured value.
                 has_effect = judgement.verdict is Verdict.MISSED and article.has_effect_if_missed(claim)
                 if not has_effect and not is_supported(claim, judgement.verdict, effect):
@@ -267,6 +277,14 @@ class Analysis:
                 inputs = ", ".join(format_input(name) for name in comparison.changes)
                 lines.append(f"changed since {stage} was measured: {inputs}")
         return lines + self.list_invalidations()
+
+    def describe_outdated(self, stage: str) -> str:
+        """Return the sentences that mark the tables of an outdated stage, or an empty string."""
+        table = self.group.tables[stage]
+        if not table.is_outdated:
+            return ""
+        inputs = ", ".join(map(format_input, table.changes))
+        return f"{OUTDATED_NOTE} of {inputs}. The labels are today's, and may not describe these values"
 
     def list_invalidations(self) -> list[str]:
         """Describe how an earlier release has measured something other than the user's pods."""
@@ -336,11 +354,12 @@ class Analysis:
         """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
         if claim.effect is None or claim.stage not in self.group.tables:
             return None
-        views = {name: attempt.view for name, attempt in self.index_attempts(claim.stage).items()}
-        if not any(cell.name in views for cell in cells):
+        attempts = self.index_attempts(claim.stage)
+        if not any(cell.name in attempts for cell in cells):
             return None
-        texts = [evaluate_effect(claim, cell, views.get(cell.name)) for cell in cells]
-        return EffectRow(claim=claim, label=claim.effect.label, stage=claim.stage, texts=texts)
+        texts = [read_effect(claim, attempts.get(cell.name)) for cell in cells]
+        is_outdated = self.group.tables[claim.stage].is_outdated
+        return EffectRow(claim=claim, label=claim.effect.label, stage=claim.stage, texts=texts, is_outdated=is_outdated)
 
     def word_effect(self, text: str, cell: Cell, stage: str) -> str:
         """Return a value for the first table, which must not call a stage unmeasured that other nodes have."""
@@ -406,13 +425,17 @@ class Analysis:
         """Describe the claims with a verdict, grouped by reason. Those that held appear only with a warning."""
         labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
         with_effect = {claim.id for claim in self.claims if article.has_effect_if_missed(claim) and claim.effect}
+        explanations = {claim.id: explain_falsified(claim, self.group.attempts) for claim in self.claims}
         by_reason: dict[str, list[tuple[str, str]]] = {}
         for claim, judgements in self.brief_judgements.items():
             has_sentence = verdict is Verdict.MISSED and claim in with_effect
             is_notable = verdict is not Verdict.HELD and not has_sentence
             for cell, judgement in judgements.items():
                 if judgement.verdict is verdict and (is_notable or judgement.warning):
-                    by_reason.setdefault(_format_reason(judgement), []).append((claim, cell))
+                    reason = _format_reason(judgement)
+                    if verdict is Verdict.FALSIFIED and explanations.get(claim):
+                        reason += f". {explanations[claim]}"
+                    by_reason.setdefault(reason, []).append((claim, cell))
         remarks = []
         for reason, members in by_reason.items():
             names = ", ".join(dict.fromkeys(f"`{claim}`" for claim, _ in members))

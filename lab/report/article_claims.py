@@ -12,6 +12,7 @@ from lab.claims.language import Claim, applies
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell
 from lab.core.texts import read_text
+from lab.rules.qos import FIX_GATE
 
 TITLE = "An Empty resources: {} Makes Kubernetes 1.34 to 1.36 Pods BestEffort"
 SUBJECT_YAML = "spec:\n  resources: {}"
@@ -19,9 +20,15 @@ CAUSE = (
     "The cause: `ComputePodQOS` takes the class from `spec.resources` whenever that field is not nil. An empty `{}` is "
     "not nil, so the containers' requests and limits are never read."
 )
+FIX_CONDITION = (
+    "The fix adds the condition `IsPodLevelResourcesSet`: `spec.resources` decides the class only if it has a request "
+    f"or a limit. It needs the feature gate `{FIX_GATE}`, which is on by default from 1.37."
+)
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 FIXED_CLAIM = "class-fixed"
 CPU_CLAIM = "cpu-starved"
+FIX_CLAIMS = (FIXED_CLAIM, "kernel-fixed", "quota-fixed", "cpu-equal")
+"""The claims whose headlines are about the versions with the fix."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from matplotlib.patches import Rectangle
 
 from lab.core.markdown import strip_markup
 from lab.core.texts import printable
-from lab.report.analysis import Analysis
+from lab.report.analysis import OUTDATED_NOTE, Analysis
 from lab.report.article_claims import title_effects
 from lab.report.tables.grids import Column, Grid
 from lab.report.tables.pivot import build_grids
@@ -68,8 +68,13 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
     axes = figure.add_subplot()
-    if analysis.group.is_reference:
-        figure.supxlabel(REFERENCE_NOTE, fontsize="small", color="#555555")
+    notes = [REFERENCE_NOTE] if analysis.group.is_reference else []
+    is_outdated = comparison is not None and comparison.is_outdated
+    if is_outdated:
+        notes.insert(0, OUTDATED_NOTE)
+    if notes:
+        colour = SERIES[1] if is_outdated else "#555555"
+        figure.supxlabel("\n".join(notes), fontsize="small", color=colour)
     if title:
         figure.suptitle(title, fontweight="bold")
     if comparison is None:
@@ -89,7 +94,7 @@ def draw(analysis: Analysis, comparison: StageTable | None, width: int = WIDE, t
         captions = grid.list_captions() + explain_gates(analysis.group.cells)
         axes.set_xlabel("\n".join(captions))
         size = _draw_grid(axes, grid)
-    figure.set_size_inches(size[0], size[1] + NOTE_INCHES * analysis.group.is_reference)
+    figure.set_size_inches(size[0], size[1] + NOTE_INCHES * len(notes))
     return figure
 
 
@@ -97,15 +102,15 @@ def _build_effects_grid(analysis: Analysis) -> Grid:
     cells = analysis.plain_cells or analysis.group.cells
     rows = analysis.effects(cells)
     tones: dict[bool | None, Tone] = {True: "good", False: "bad", None: ""}
+    keys: list[tuple[str, ...]] = [(row.label + row.mark,) for row in rows]
     columns = []
     for index, cell in enumerate(cells):
         entries: dict[tuple[str, ...], Entry] = {}
-        for row in rows:
+        for key, row in zip(keys, rows, strict=True):
             text, good = row.texts[index]
-            entry = Entry((row.label,), text, tone=tones[good])
-            entries[entry.row] = entry
+            entries[key] = Entry(key, text, tone=tones[good])
         columns.append(Column("", cell.version, entries))
-    return Grid(index=(title_effects(analysis.claims),), keys=[(row.label,) for row in rows], columns=columns)
+    return Grid(index=(title_effects(analysis.claims),), keys=keys, columns=columns)
 
 
 def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:

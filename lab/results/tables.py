@@ -74,6 +74,11 @@ class StageTable:
         return tuple(dict.fromkeys(name for standing in self.standings for name in standing.changes))
 
     @property
+    def is_outdated(self) -> bool:
+        """Whether an input of the stage, such as a pod, was edited after these results. Labels and claims are none."""
+        return bool(self.changes)
+
+    @property
     def missed_changes(self) -> tuple[RevisionChange, ...]:
         """The changes to the lab's measuring method that came after this table's results and that matter for them."""
         return self.identities[self.attempts[0].cell.name].missed_changes

@@ -8,15 +8,21 @@ from dataclasses import replace
 
 from lab.claims.caveats import write_warning
 from lab.claims.history import ClaimFile
-from lab.claims.language import Claim
+from lab.claims.language import Claim, applies
 from lab.claims.names import find_unknown_names
 from lab.claims.reads import list_mentions
 from lab.claims.shapes import describe_view
-from lab.core.model import UsageError
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, UsageError
 from lab.experiment.model import Experiment
+from lab.experiment.schema import NAMESPACE
+from lab.report import article_order
+from lab.rules import ranking
 from lab.stages import by_name
 from lab.stages.common.admissions import policies
 from lab.stages.common.contract import Stage
+from lab.stages.eviction import planned
+from lab.stages.eviction.repetition import shorten_names
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:
@@ -111,6 +117,58 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
         if text := write_warning(claim, stage, measured, experiment.step_tables, stage.use.plan_additions(experiment)):
             warnings.append(f"claim {claim.id}: {text}")
     return warnings
+
+
+def list_ranking_warnings(claims: Sequence[Claim], cells: Sequence[Cell], experiment: Experiment) -> list[str]:
+    """Return a warning for each claim of an eviction stage that the planned sizes of its pods will not let hold."""
+    warnings: list[str] = []
+    for claim in claims:
+        if claim.stage not in article_order.ORDERS:
+            continue
+        claimed_cells = [cell for cell in cells if applies(claim, cell)]
+        if planned.reads_models([claim.predict, claim.falsify]):
+            warnings += _explain_inseparable(claim, claimed_cells, experiment)
+        if claimed_cells and article_order.lists_article_order(claim):
+            warnings += _explain_other_order(claim, claimed_cells[0], experiment)
+    return warnings
+
+
+def _explain_inseparable(claim: Claim, cells: Sequence[Cell], experiment: Experiment) -> Iterator[str]:
+    """Yield a warning for the versions on which one order can fit two ranking models. QoS classes differ by version."""
+    names = _list_pods(claim.stage, experiment)
+    pods = {cell: planned.list_pods(experiment, names, cell) for cell in cells}
+    by_models = group_pairs((planned.find_inseparable(pods[cell]), cell) for cell in cells)
+    for models, members in by_models.items():
+        if models is None:
+            continue
+        one, other = models
+        versions = ", ".join(cell.label for cell in members)
+        files = planned.name_files(experiment, pods[members[0]])
+        yield (
+            f"claim {claim.id} will be UNKNOWN on {versions}, where the pods of the {claim.stage} stage cannot tell a "
+            f"ranking by {one.title} from one by {other.title}: to get a verdict, change their `memory_mib` or their "
+            f"requests in {files}"
+        )
+
+
+def _explain_other_order(claim: Claim, cell: Cell, experiment: Experiment) -> Iterator[str]:
+    """Yield a warning if the kubelet's ranking, which is the same on every version, is not the article's order."""
+    names = _list_pods(claim.stage, experiment)
+    short_names = shorten_names(names)
+    pods = [
+        replace(pod, name=short_names[f"{NAMESPACE}/{pod.name}"]) for pod in planned.list_pods(experiment, names, cell)
+    ]
+    if not pods:
+        return
+    groups = ranking.rank_as_kubelet(pods)
+    listed = article_order.ORDERS[claim.stage]
+    if {pod.name for pod in pods} == set(listed) and ranking.is_consistent(listed, groups):
+        return
+    predicted = [name for group in groups for name in sorted(group)]
+    yield (
+        f"claim {claim.id} lists the article's order, and will probably be FALSIFIED, because the sizes of your pods "
+        f"predict {predicted}: {article_order.advise_edit(claim)}"
+    )
 
 
 def _list_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:

@@ -204,6 +204,7 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     warnings = [*lab.experiment.warnings, *lab.claims.warnings]
     warnings += node_scripts.list_warnings(lab.experiment.results.parent)
     warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
+    warnings += _explain_rankings(plan, lab)
     for stage in plan.stages:
         warnings += written.list_substitutions(stage, lab.experiment)
     warnings += written.describe_unused(_list_all_stages(plan, lab), plan.stages, lab.experiment)
@@ -227,6 +228,13 @@ def _list_all_stages(plan: Plan, lab: Lab) -> list[Stage]:
     stages = {name: by_name[name] for name in names if name in by_name}
     stages |= {stage.name: stage for stage in plan.stages}
     return list(stages.values())
+
+
+def _explain_rankings(plan: Plan, lab: Lab) -> list[str]:
+    """Return the warnings about claims of the planned eviction stages that do not suit the sizes of the pods."""
+    stages = {stage.name for stage in plan.stages}
+    claims = [claim for claim in lab.claims.claims if claim.stage in stages]
+    return [_wrap_warning(text) for text in claim_check.list_ranking_warnings(claims, plan.cells, lab.experiment)]
 
 
 def _explain_idle_cpus(plan: Plan, lab: Lab) -> list[str]:
@@ -267,7 +275,11 @@ def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
         f"{stages} of {cells} had other inputs ({names}), so the summary will refuse the results with exit code 4; "
         "add those versions to this run, or use --results"
     )
-    return ["\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: ")))]
+    return [_wrap_warning(text)]
+
+
+def _wrap_warning(text: str) -> str:
+    return "\n  ".join(wrap(text, MESSAGE_COLUMNS - len("warning: ")))
 
 
 def _list_conflicts(stage: Stage, plan: Plan, lab: Lab, grid: ResultGrid[Attempt]) -> list[Standing]:

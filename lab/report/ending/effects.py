@@ -48,9 +48,8 @@ def build_effects_tables(analysis: Analysis, news: News) -> list[TextTable]:
     for effect in analysis.effects(cells):
         if all(text == NOT_MEASURED for text, _ in effect.texts):
             continue
-        remark = " (outdated)" if analysis.group.tables[effect.stage].changes else ""
         stages.append(effect.stage)
-        labels.append(strip_markup(effect.label) + remark)
+        labels.append(strip_markup(effect.label) + effect.mark)
         attempts = analysis.index_attempts(effect.stage)
         for cell, (text, good) in zip(cells, effect.texts, strict=True):
             mark = news.mark(analysis, attempts.get(cell.name))

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.claims.headlines import is_percentage
-from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.claims.language import NOT_MEASURED, Claim
 from lab.core.markdown import strip_markup
 from lab.report.analysis import Analysis
+from lab.report.article_order import read_effect
 from lab.report.versions import join_names, name_exactly, name_in_sentence
 from lab.results.reading import Reading
 
@@ -75,5 +76,5 @@ def _read_effect(claim: Claim, attempt: Reading | None) -> str:
     """Return the text of a claim's effect, or an empty string if there is no attempt or no readable output."""
     if attempt is None or attempt.view is None:
         return ""
-    text, _ = evaluate_effect(claim, attempt.cell, attempt.view)
+    text, _ = read_effect(claim, attempt)
     return text

@@ -6,11 +6,12 @@ import textwrap
 from collections.abc import Sequence
 
 from lab.claims.headlines import fill_headline, is_supported
-from lab.claims.language import Claim, evaluate_effect
+from lab.claims.language import Claim
 from lab.core.formatting import count, group_pairs
 from lab.core.markdown import strip_markup
 from lab.core.model import Judgement, Verdict
 from lab.report.analysis import MAX_REASON_CHARS, WORST_FIRST, format_first_sentence
+from lab.report.article_order import explain_falsified, read_effect
 from lab.report.versions import describe_gates_in_sentence, format_versions
 from lab.results.reading import Reading
 from lab.stages import by_name
@@ -56,9 +57,11 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
     if exceptions:
         worst = exceptions[0]
         reason = textwrap.shorten(worst.reason, MAX_REASON_CHARS)
-        return _write_headline(by_id[worst.claim], worst.verdict, reading) or f"Claim {worst.claim}: {reason}."
+        claim = by_id[worst.claim]
+        explanation = strip_markup(explain_falsified(claim, [reading]))
+        return _write_headline(claim, worst.verdict, reading) or f"Claim {claim.id}: {reason}. {explanation}"
     held = [by_id[judgement.claim] for judgement in reading.judgements]
-    bad = [claim for claim in held if evaluate_effect(claim, reading.cell, reading.view)[1] is False]
+    bad = [claim for claim in held if read_effect(claim, reading)[1] is False]
     candidates = bad or held
     headlines = (_write_headline(claim, Verdict.HELD, reading) for claim in candidates)
     return next(filter(None, headlines), format_first_sentence(candidates[0].title))
@@ -67,7 +70,7 @@ def _state_finding(reading: Reading, claims: Sequence[Claim], exceptions: Sequen
 def _write_headline(claim: Claim, verdict: Verdict, reading: Reading) -> str:
     """Return the first sentence of a claim's headline, if it has one that this attempt supports."""
     cell = reading.cell
-    effect, _ = evaluate_effect(claim, cell, reading.view)
+    effect, _ = read_effect(claim, reading)
     if not claim.headline or not is_supported(claim, verdict, effect):
         return ""
     versions = format_versions([cell])

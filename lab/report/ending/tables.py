@@ -10,6 +10,7 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Verdict
 from lab.report.analysis import WORST_FIRST, Analysis
 from lab.report.article_claims import has_effect_if_missed
+from lab.report.article_order import explain_falsified
 from lab.report.tables.grids import Grid, split
 from lab.report.tables.pivot import build_grids
 from lab.report.versions import join_names, name_exactly
@@ -30,7 +31,8 @@ def build_stage_tables(
     sections = build_grids(analysis, stage)
     grids = sections["main"] + (sections["details"] if with_details else [])
     tables = []
-    captions = []
+    outdated = strip_markup(analysis.describe_outdated(stage))
+    captions = [outdated] if outdated else []
     for grid in grids:
         captions.extend(grid.list_captions())
         for part in split(grid, _fits_terminal):
@@ -84,6 +86,8 @@ def build_verdicts_table(analysis: Analysis, *, with_held: bool, with_values: bo
                     shown.add((cell, claim.stage))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
+        if verdict is Verdict.FALSIFIED and (explanation := explain_falsified(claim, analysis.group.attempts)):
+            lines.append(strip_markup(explanation))
         if lines:
             text = "\n  ".join([claim.title, *lines])
             rows.append([verdict.value, text])

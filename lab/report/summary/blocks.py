@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -62,11 +62,15 @@ class TextTable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effects:
-    """The table of effects, with a column for each version. If it ``is_linked``, a row leads to its stage."""
+    """The table of effects, with a column for each version. If it ``is_linked``, a row leads to its stage.
+
+    ``marks`` has what follows the label of a row, such as `` (outdated)``, by stage.
+    """
 
     title: str
     versions: Sequence[str]
     findings: Sequence[FindingRow]
+    marks: Mapping[str, str]
     is_linked: bool
 
 

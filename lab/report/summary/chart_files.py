@@ -7,7 +7,7 @@ from pathlib import Path
 from lab import __version__
 from lab.core.files import write_atomically
 from lab.core.model import sha256_json
-from lab.report.analysis import Analysis
+from lab.report.analysis import OUTDATED_NOTE, Analysis
 
 
 def list_charted_stages(analysis: Analysis) -> list[str]:
@@ -17,12 +17,13 @@ def list_charted_stages(analysis: Analysis) -> list[str]:
 
 
 def update_charts(folder: Path, analysis: Analysis) -> None:
-    """Draw the charts that the summary shows, unless their files were drawn from the same attempts and labels."""
+    """Draw the charts that the summary shows, unless their files were drawn from the same attempts and texts."""
     for stage in list_charted_stages(analysis):
         file = folder / f"{stage}.svg"
         comparison = analysis.group.tables[stage]
         attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
-        digest = sha256_json([attempts, list(analysis.labels.items())])
+        marks = [OUTDATED_NOTE] if comparison.is_outdated else []
+        digest = sha256_json([attempts, list(analysis.labels.items()), *marks])
         marker = f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()
         if file.is_file() and file.read_bytes().endswith(marker):
             continue

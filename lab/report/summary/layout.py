@@ -76,8 +76,7 @@ def lay_out(analyses: Sequence[Analysis], grid: ResultGrid[Reading], notes: str)
     yield Heading(1, first.heading or title)
     if subject := article.get_subject(first.claims):
         yield Code("yaml", subject)
-    yield from _lay_out_answer(first, title, is_in_title=not first.heading)
-    yield from _say([article_remarks.describe_cause(first)])
+    yield from _lay_out_opening(first, title)
     yield from _say([first.describe_run()], "soft")
     yield from _lay_out_overview(first, describe_further_kinds([first], analyses), is_first=True)
     runs = [*describe_newest_run(first, grid), *describe_omissions(grid), *describe_set_aside(grid)]
@@ -111,7 +110,8 @@ def unlink(notes: str) -> str:
 
 def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     yield Heading(level, analysis.describe_run())
-    yield from _lay_out_answer(analysis, analysis.title(), is_in_title=False)
+    headlines = next(iter(analysis.headlines.values()), [])
+    yield from _lay_out_answer(analysis.title(), headlines, is_in_title=False)
     if analysis.group.is_superseded:
         yield from _say([analysis.describe_release()], "soft")
     yield from _lay_out_overview(analysis, [], is_first=False)
@@ -120,10 +120,23 @@ def _lay_out_other(analysis: Analysis, level: int) -> Iterator[Block]:
     )
 
 
-def _lay_out_answer(analysis: Analysis, title: str, *, is_in_title: bool) -> Iterator[Block]:
-    """Yield the title unless the heading has it, and what the headlines of the first stage add to it."""
-    answer = "" if is_in_title else f"**{_end_sentence(title)}** "
+def _lay_out_opening(analysis: Analysis, title: str) -> Iterator[Block]:
+    """Yield the answer. For the article, the cause follows the bug, and the fix's condition follows the fix."""
     headlines = next(iter(analysis.headlines.values()), [])
+    claims = analysis.claims if article.get_subject(analysis.claims) else ()
+    of_fix_claims = [analysis.write_headline(claim) for claim in claims if claim.id in article.FIX_CLAIMS]
+    about_fix = [headline for headline in headlines if headline in of_fix_claims]
+    others = [headline for headline in headlines if headline not in of_fix_claims]
+    yield from _lay_out_answer(title, others, is_in_title=not analysis.heading)
+    yield from _say([article_remarks.describe_cause(analysis)])
+    if about_fix:
+        yield from _lay_out_answer(title, about_fix, is_in_title=True)
+        yield Paragraph(article.FIX_CONDITION)
+
+
+def _lay_out_answer(title: str, headlines: Sequence[str], *, is_in_title: bool) -> Iterator[Block]:
+    """Yield the title unless the reader has already seen it, and what these headlines add to it."""
+    answer = "" if is_in_title else f"**{_end_sentence(title)}** "
     additions = [headline.removeprefix(title).removeprefix(".").strip() for headline in headlines]
     lead = " ".join(map(_end_sentence, filter(None, additions)))
     if answer or lead:
@@ -170,7 +183,9 @@ def _build_effects(analysis: Analysis, cells: Sequence[Cell], *, is_linked: bool
     findings = list_findings(analysis, cells)
     title = article.title_effects(analysis.claims)
     versions = [analysis.name_column(cell) for cell in cells]
-    return [Effects(title=title, versions=versions, findings=findings, is_linked=is_linked)] if findings else []
+    marks = {row.stage: row.mark for row in analysis.effects(cells)}
+    effects = Effects(title=title, versions=versions, findings=findings, marks=marks, is_linked=is_linked)
+    return [effects] if findings else []
 
 
 def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
@@ -190,9 +205,11 @@ def _build_claim_tables(analysis: Analysis) -> Iterator[Block]:
 def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iterator[Block]:
     # The evidence begins with the pods of the first stage. Each later stage has those that it adds.
     pods = build_pod_grids(analysis)
-    first_pods = [pods.pop(next(iter(pods)))] if pods else []
-    if first_pods:
+    first_pods = []
+    if first_stage := next(iter(pods), None):
+        first_pods.append(pods.pop(first_stage))
         yield Heading(level, "Pods")
+        yield from _mark_outdated(analysis, first_stage)
     yield from _say([COLUMNS if len(analysis.group.cells) > 1 else ""], "soft caption")
     yield from _lay_out_grids(first_pods)
     answering_stage = next(iter(analysis.headlines), None)
@@ -203,6 +220,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         comparison = analysis.group.tables[name]
         grids = build_grids(analysis, name)
         yield Heading(level, title, name if is_first else "")
+        yield from _mark_outdated(analysis, name)
         if name != answering_stage:
             yield from _say(analysis.headlines.get(name, []))
         yield from _say(describe_stage_method(comparison))
@@ -216,7 +234,7 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
         yield from _collapse("Details", _lay_out_grids(grids["details"] + ([pods[name]] if name in pods else [])))
         yield LinkedValues(analysis, name)
         if tables := list(_lay_out_grids(grids["diagnostics"])):
-            diagnostics += [Paragraph(f"**{title}**"), *tables]
+            diagnostics += [Paragraph(f"**{title}**"), *_mark_outdated(analysis, name), *tables]
         for attempt in comparison.attempts:
             inputs = comparison.format_inputs(attempt)
             attempts.append([name, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
@@ -224,6 +242,11 @@ def _lay_out_evidence(analysis: Analysis, level: int, *, is_first: bool) -> Iter
     yield from _collapse("Conditions of the measurements", diagnostics)
     table = TextTable(["Stage", "Version", "Attempt", "Run", "Inputs"], attempts)
     yield Collapsed("Attempts and environment", [table, *_list(remarks.list_facts(analysis))])
+
+
+def _mark_outdated(analysis: Analysis, stage: str) -> list[Block]:
+    text = analysis.describe_outdated(stage)
+    return [Paragraph(f"⚠️ {text}.")] if text else []
 
 
 def _lay_out_grids(grids: Iterable[Grid]) -> Iterator[Block]:

@@ -67,7 +67,7 @@ def _highlight(entry: Entry) -> str:
 def _render_effects(effects: blocks.Effects) -> str:
     rows: list[tuple[str, list[str]]] = []
     for finding in effects.findings:
-        label = finding.label
+        label = finding.label + effects.marks[finding.stage]
         if any(label == name for name, _ in rows):
             label += f" (row {len(rows) + 1})"
         rows.append((label, [protect(SIGNS[outcome.good] + outcome.text) for outcome in finding.outcomes]))

@@ -8,8 +8,7 @@ such as "by QoS class" or "by usage over request".
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
@@ -23,21 +22,18 @@ from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET, KUBELET_VERBOSI
 from lab.manifest.workloads import get_mapping
 from lab.nodes import page_cache
 from lab.observe.pods import find_critical_pods, parse_lab_pods
-from lab.rules import ranking
-from lab.rules.pods import NODE_CRITICAL
-from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.ranking import RankedPod
 from lab.stages import by_name
 from lab.stages.common.collecting import displacement
 from lab.stages.common.collecting.context import StageContext
 from lab.stages.common.collecting.shelter import shelter
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.common.pod_use import Addition, PodUse
-from lab.stages.eviction import headroom, hog, working_sets
+from lab.stages.eviction import headroom, hog, planned, working_sets
 from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import Evictions, explain_missing, parse
-from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
+from lab.stages.eviction.planned import CRITICAL_CLASSES, compute_usage_mib
+from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, shorten_names
 from lab.stages.eviction.report import notes, remarks, tables
 from lab.stages.eviction.threshold import SIGNAL, Threshold, compute_reserved_mib, select_threshold
 from lab.stages.eviction.values import RECORD
@@ -48,8 +44,6 @@ FAST_STATISTICS = ("--housekeeping-interval=3s",)
 This saves time, because the stage waits for two samples of each pod. The flags do not affect the eviction manager,
 which has its own interval and reads the node's memory on demand.
 """
-OVERHEAD_MIB = 1
-"""The memory that a pod uses beyond what it is told to allocate, for its shell, ``sleep`` and page tables."""
 SYSTEM_USAGE_MIB = 300
 """The memory that a local node needs without pods: 230 MiB as measured, plus the kernel's reserves."""
 LARGEST_NODE_MIB = 1 << 20
@@ -59,21 +53,20 @@ The lab needs a size to convert an eviction threshold such as ``5%`` to MiB, and
 huge size avoids a false refusal. The threshold is checked again once the real size is known.
 """
 HELPER_PODS = ("critical", "probe")
-CRITICAL_CLASSES = (NODE_CRITICAL, "system-cluster-critical")
 
 
 def validate(stage: str, setup: Setup) -> None:
     """Raise UsageError if the eviction stage cannot run with these pods, this node or this eviction threshold.
 
-    Also raise it if CLAIM.md tests how the kubelet ranks pods, but these pods are too similar for that test. For
-    example, ranking by QoS class and ranking by memory usage might give the same order.
+    Also raise it if CLAIM.md tests how the kubelet ranks pods, but chance would decide their order. For example, two
+    pods might both use 50 MiB more than they request.
     """
     experiment = setup.experiment
     names = select_pods(stage, experiment)
     if not names:
         raise UsageError(f"the {stage} stage has no pods: list them as `pods` under [stages.{stage}] in cases.toml")
     specs = {name: experiment.render_spec(name) for name in names}
-    usage_mib = {name: _compute_usage_mib(experiment, name) for name in names}
+    usage_mib = {name: compute_usage_mib(experiment, name) for name in names}
     for name, spec in specs.items():
         _check_limits(experiment, name, spec)
     threshold = _find_threshold(experiment, setup.node.memory_mib if setup.node else LARGEST_NODE_MIB)
@@ -81,14 +74,14 @@ def validate(stage: str, setup: Setup) -> None:
         raise UsageError(reason)
     if setup.node:
         _check_node_size(experiment, setup.node.memory_mib, threshold, sum(usage_mib.values()))
-    _check_models_are_distinct(setup, specs, usage_mib)
+    _check_ranks(stage, setup, names)
 
 
 def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
     """Raise UsageError if the memory that a pod or one of its containers will allocate reaches its memory limit."""
     case = experiment.cases[name]
     first, *others = spec["containers"]
-    allocations = [(spec, _compute_usage_mib(experiment, name)), (first, case.memory_mib)]
+    allocations = [(spec, compute_usage_mib(experiment, name)), (first, case.memory_mib)]
     sidecars = [
         container for container in spec.get("initContainers", ()) if container["name"] in case.running_containers
     ]
@@ -137,34 +130,19 @@ def _check_node_size(experiment: Experiment, node_mib: int, threshold: Threshold
         )
 
 
-def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
-    """Raise UsageError if CLAIM.md tests how the kubelet ranks pods, but the stage's pods are unsuitable for that test.
-
-    The pods are unsuitable if, for example, ranking by QoS class and ranking by memory usage would give the same order.
-    """
-    if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
+def _check_ranks(stage: str, setup: Setup, names: Sequence[str]) -> None:
+    """Raise UsageError if CLAIM.md tests how the kubelet ranks pods, but there are too few, or some of them tie."""
+    if not planned.reads_models(setup.expressions):
         return
-    specs = {name: spec for name, spec in specs.items() if spec.get("priorityClassName") not in CRITICAL_CLASSES}
+    specs = planned.render_evictable(setup.experiment, names)
     if len(specs) < 2:
         raise UsageError("a claim reads `models`, which needs two or more pods without a system priority class")
-    # Only the node can tell how much of a file counts as usage.
-    if any(working_sets.compute_file_mib(setup.experiment.cases[name]) for name in specs):
-        return
-    # Only the API server can resolve a PriorityClass to the priority that the ranking uses.
+    # Only the API server can confirm a priority, which decides between pods that would otherwise tie.
     if any(spec.get("priorityClassName") for spec in specs.values()):
         return
     for cell in setup.cells:
-        behaviour = select_behaviour(cell.minor, cell.select_gates("apiserver"))
-        planned = [
-            RankedPod(
-                name=name,
-                qos=classify(spec, behaviour),
-                memory_request_bytes=compute_request_bytes(spec),
-                usage_bytes=usage_mib[name] * MIB,
-            )
-            for name, spec in specs.items()
-        ]
-        ranking.check_sizes(planned, LEAST_DISTANCE_MIB * MIB)
+        if pods := planned.list_pods(setup.experiment, names, cell):
+            planned.check_ties(stage, setup.experiment, pods)
 
 
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
@@ -208,7 +186,7 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
             _reset_node(ctx)
             if number == 1:
                 # This comes first, because a node that is too small may never leave memory pressure.
-                pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
+                pods_mib = sum(compute_usage_mib(ctx.experiment, name) for name in cases)
                 room = headroom.check(ctx, pods_mib)
             threshold = _require_threshold(ctx, room)
             ctx.wait_healthy()
@@ -222,7 +200,7 @@ def _run_repetitions(stage: str, ctx: StageContext) -> None:
             probe = started.pop("probe")
             ctx.kill_pods([probe.name], probe_namespace)
             with _explain_evictions(ctx, number, room):
-                sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
+                sizes_mib = {name: compute_usage_mib(ctx.experiment, name) for name in started}
                 working_sets.wait(ctx, started, sizes_mib, number)
             ctx.wait_deleted(["probe"], probe_namespace)
             pod_list = _save_state_before(ctx, number, room)
@@ -242,10 +220,6 @@ def _require_threshold(ctx: StageContext, room: Headroom | None) -> Threshold:
 def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
     count = int(ctx.params["repetitions"])
     ctx.status(f"repetition {number} of {count}, {activity}", (number - 1 + done) / count)
-
-
-def _compute_usage_mib(experiment: Experiment, case: str) -> int:
-    return experiment.cases[case].allocated_mib + OVERHEAD_MIB
 
 
 def _reset_node(ctx: StageContext) -> None:

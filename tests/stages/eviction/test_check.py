@@ -43,6 +43,10 @@ def test_any_pods_are_accepted_if_no_claim_reads_the_models(make_experiment):
     check(make_experiment(), CELLS, ["all([order[0] == 'asks' for order in orders])"], 4096)
 
 
+def test_pods_that_cannot_tell_two_models_apart_are_accepted(make_experiment):
+    check(make_experiment(), CELLS, ["'kubelet_source' in models"], 4096)
+
+
 def test_the_bundled_experiment_distinguishes_the_models():
     check(EXPERIMENT, CELLS, [claim.predict for claim in claims() if claim.stage == "eviction"], 4096)
 
@@ -50,7 +54,8 @@ def test_the_bundled_experiment_distinguishes_the_models():
 @pytest.mark.parametrize(
     ("cases", "expression", "node_mib", "message"),
     [
-        (PODS, "'kubelet_source' in models", 4096, "kubelet_source and usage_only"),
+        (PODS.replace("400", "94"), "'kubelet_source' in models", 4096, "cases.toml: chance .* eviction stage"),
+        (PODS.replace("400", "63"), "'kubelet_source' in models", 4096, "move its allocation away from the request"),
         (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
         (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot allocate"),
     ],

@@ -1,0 +1,93 @@
+"""Keep reports true if the claims that list the article's eviction order meet other pods.
+
+For example, ``evict-emp`` is evicted first once it uses 400 MiB, with or without its empty ``resources: {}``. The
+bundled CLAIM.md compares the order with a fixed list, and so would call the pod's place "changed". Users have copies of
+that file, so its expressions are recognised here, whatever the id and the label of their claim.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Sequence
+
+from lab.claims.expressions import compile_expression
+from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.core.model import Verdict, sha256_json
+from lab.observe.pods import parse_lab_pods
+from lab.results.reading import Reading
+from lab.stages.eviction.observation import Evictions
+
+ORDERS = {
+    "eviction": ["be", "ctl", "gua-ctl", "emp", "gua-emp"],
+    "eviction-priority": ["be", "low", "ctl", "gua-ctl", "emp", "gua-emp"],
+}
+"""The eviction order of the bundled pods, by stage."""
+POD_DIGESTS = {"eviction": "d85389cd965aa90b", "eviction-priority": "d1e8fa08c87a5b9b"}
+"""The start of the hash of those pods' manifests. In a clone, the user edits the bundled files themselves."""
+RELEASED_EFFECT = f"'unchanged' if all([order == {ORDERS['eviction']} for order in orders]) else 'changed'"
+UNCHANGED = "unchanged"
+CANNOT_TELL = "cannot tell"
+
+
+def read_effect(claim: Claim, attempt: Reading | None) -> tuple[str, bool | None]:
+    """Return the text of a claim's effect in an attempt, and whether it is good (None if neutral or unknown).
+
+    For other pods than the article's, the empty block has not changed a pod's place if the order is that of usage over
+    request, because that ranking does not read the QoS class.
+    """
+    if attempt is None:
+        return NOT_MEASURED, None
+    text, good = evaluate_effect(claim, attempt.cell, attempt.view)
+    evictions = attempt.observation
+    if text == NOT_MEASURED or not isinstance(evictions, Evictions):
+        return text, good
+    is_released = claim.effect is not None and _is_same(claim.effect.show, RELEASED_EFFECT)
+    if not is_released or _has_article_pods(attempt):
+        return text, good
+    follows_usage = "kubelet_source" in (evictions.models or ())
+    if follows_usage and _has_evicted_empty_block(attempt, evictions):
+        return UNCHANGED, None
+    return CANNOT_TELL, None
+
+
+def lists_article_order(claim: Claim) -> bool:
+    """Return whether a claim is falsified by every eviction order but that of the bundled pods."""
+    if claim.stage not in ORDERS:
+        return False
+    return _is_same(claim.falsify, f"any([order != {ORDERS[claim.stage]} for order in orders])")
+
+
+def explain_falsified(claim: Claim, attempts: Sequence[Reading]) -> str:
+    """Return what follows the verdict if other pods have falsified the article's order, or else an empty string."""
+    if not lists_article_order(claim):
+        return ""
+    for attempt in attempts:
+        verdicts = {judgement.claim: judgement.verdict for judgement in attempt.judgements}
+        if verdicts.get(claim.id) is Verdict.FALSIFIED and not _has_article_pods(attempt):
+            return f"This claim lists the article's order, which other pods need not follow: {advise_edit(claim)}."
+    return ""
+
+
+def advise_edit(claim: Claim) -> str:
+    """Return a clause that says where to write another eviction order."""
+    return f"write yours in `predict` (CLAIM.md line {claim.predict_line}) and in `falsify`"
+
+
+def _is_same(expression: str, released: str) -> bool:
+    """Compare two expressions without their spaces and their style of quotes."""
+    return ast.dump(compile_expression(expression)) == ast.dump(compile_expression(released))
+
+
+def _has_article_pods(attempt: Reading) -> bool:
+    """Return whether an attempt has measured the article's eviction pods, whatever the files say today."""
+    names = attempt.observation.pods if isinstance(attempt.observation, Evictions) else ()
+    manifests = {name: attempt.stamp.inputs.get(f"manifest/{name}") for name in names}
+    return sha256_json(manifests).startswith(POD_DIGESTS[attempt.stage])
+
+
+def _has_evicted_empty_block(attempt: Reading, evictions: Evictions) -> bool:
+    """Return whether the API server has stored ``resources: {}`` for a pod that the kubelet then evicted."""
+    stored = parse_lab_pods(attempt.raw()["1-pods-before.json"])
+    order = evictions.repetitions[0].order or ()
+    evicted = [name for name, short_name in evictions.pods.items() if short_name in order]
+    return any(stored[name].spec.get("resources") == {} for name in evicted)
