@@ -27,16 +27,46 @@ refuse_stopped() {
   exit 1
 }
 
-# Print the heading $1 and the files that have conflicts, and exit. Do nothing if there are none.
+# Print the heading $1, the files that have conflicts and any advice $2, and exit. Do nothing if there are no conflicts.
 stop_at_conflicts() {
   if [ -z "$(git ls-files --unmerged)" ]; then return; fi
   echo "$1" >&2
   git -c core.quotePath=false diff --name-only --diff-filter=U | uniq | sed 's/^/  /' >&2
   echo 'Edit each file, or run `lab summary` if it is a report. Then mark it as resolved with `git add FILE`.' >&2
+  if [ -n "$2" ]; then echo "$2" >&2; fi
   exit 1
 }
 
-# Commit the index, and on top of that the tracked files, to a new ref. `git stash` fails if the index has conflicts.
+list_released_reports() {
+  list_changed "$base" "$release" -- '*results/summary.md' '*results/upgrade.md' '*results/*.svg'
+}
+
+# Exit if an untracked or ignored file lies where the script would restore a shipped one. No snapshot would have it.
+stop_at_untracked() {
+  list_released_reports >"$scratch/shipped"
+  list_changed --cached --diff-filter=D "$base" -- "$attempts" "$runs" >>"$scratch/shipped"
+  git -c core.quotePath=true ls-files --others -- '*results/*' >"$scratch/untracked"
+  keep_unique <"$scratch/shipped" | cat - "$scratch/untracked" | keep_repeated >"$scratch/paths"
+  if [ ! -s "$scratch/paths" ]; then return; fi
+  echo 'Nothing was changed, because the upgrade would overwrite these untracked files:' >&2
+  sed 's/^/  /' "$scratch/paths" >&2
+  echo 'Move them away, or track them with `git add -f PATH` so that the upgrade saves them. Then run it again.' >&2
+  exit 1
+}
+
+# Print the tree that the user's edits started from. After a stopped pull, that is what the pull wrote.
+find_unedited_tree() {
+  if ! has_ref MERGE_HEAD; then
+    git rev-parse 'HEAD^{tree}'
+  elif has_ref AUTO_MERGE; then
+    git rev-parse 'AUTO_MERGE^{tree}'
+  else
+    # Git before 2.34 does not record it. The user's commits then count as edits too.
+    git rev-parse 'MERGE_HEAD^{tree}'
+  fi
+}
+
+# Commit the unedited tree, the index and then the tracked files to a new ref. `git stash` fails if there are conflicts.
 save_changes() (
   changes=$(git status --porcelain --untracked-files=no)
   if [ -z "$changes" ]; then return; fi
@@ -46,8 +76,10 @@ save_changes() (
   export GIT_COMMITTER_NAME=upgrade-clone GIT_COMMITTER_EMAIL=upgrade-clone@invalid
   list_changed --diff-filter=U >"$scratch/conflicts"
   git update-index --add --remove --stdin <"$scratch/conflicts"
+  tree=$(find_unedited_tree)
+  unedited=$(git commit-tree -p HEAD -m 'Unedited files before the upgrade' "$tree")
   tree=$(git write-tree)
-  staged=$(git commit-tree -p HEAD -m 'Staged files before the upgrade' "$tree")
+  staged=$(git commit-tree -p "$unedited" -m 'Staged files before the upgrade' "$tree")
   git add --update
   tree=$(git write-tree)
   edited=$(git commit-tree -p "$staged" -m 'Edited files before the upgrade' "$tree")
@@ -68,13 +100,18 @@ undo_pull() {
   git add --update
   list_changed --cached --diff-filter=d >"$scratch/staged"
   keep_unique <"$scratch/pulled" | cat - "$scratch/staged" | keep_repeated >"$scratch/paths"
+  list_changed --cached "$(find_unedited_tree)" >"$scratch/edited"
+  cat "$scratch/paths" "$scratch/deleted" | keep_unique | cat - "$scratch/edited" | keep_repeated >"$scratch/undone"
   apply_to_paths restore --source=HEAD --staged --worktree
   git read-tree --reset HEAD
   # The pull may also have moved the user's files along with a folder. This fails for a file that exists, and keeps it.
   git checkout-index --quiet --stdin <"$scratch/deleted" || true
   # Nothing is staged now, so the abort only ends the merge and applies its autostash.
   git merge --abort
-  echo 'Undid the pull that had stopped at a conflict, and any edits since then to the files that it changed.'
+  echo 'Undid the pull that had stopped at a conflict.'
+  if [ ! -s "$scratch/undone" ]; then return; fi
+  echo 'That also undid your edits to these files. The snapshot above has them:'
+  sed 's/^/  /' "$scratch/undone"
 }
 
 # List the shipped files that differ from the merge base, in the commit $1 or else in the working tree.
@@ -114,7 +151,7 @@ restore_shipped_attempts() {
 
 # Restore the reports that both the user and the release have changed. `lab summary` writes them again.
 restore_reports() {
-  list_changed "$base" "$release" -- '*results/summary.md' '*results/upgrade.md' '*results/*.svg' >"$scratch/released"
+  list_released_reports >"$scratch/released"
   list_changed "$base" HEAD >"$scratch/changed"
   list_changed "$base" >>"$scratch/changed"
   keep_unique <"$scratch/changed" | cat - "$scratch/released" | keep_repeated >"$scratch/paths"
@@ -137,6 +174,15 @@ if [ "$base" != "$(git rev-parse HEAD)" ] && [ "$base" != "$release" ]; then git
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
+if has_ref "$base:results/_reference"; then
+  attempts='*results/_reference/*'
+  runs='*results/_reference/_runs/*'
+else
+  attempts='*results/upstream-*'
+  runs='*results/_runs/*'
+fi
+stop_at_untracked
+
 save_changes
 if has_ref MERGE_AUTOSTASH && has_ref MERGE_HEAD; then
   undo_pull
@@ -147,21 +193,15 @@ elif has_ref MERGE_HEAD; then
 fi
 git reset --quiet
 
-if has_ref "$base:results/_reference"; then
-  attempts='*results/_reference/*'
-  runs='*results/_reference/_runs/*'
-else
-  attempts='*results/upstream-*'
-  runs='*results/_runs/*'
-  untrack_attempts
-fi
+if ! has_ref "$base:results/_reference"; then untrack_attempts; fi
 restore_shipped_attempts
 restore_reports
 git diff --cached --quiet || git commit --quiet -m 'Restore the shipped results before the upgrade'
 
 # If the release has moved a folder, Git would otherwise move the user's files in it too.
 if ! git -c merge.directoryRenames=false merge --ff --autostash --no-overwrite-ignore --no-edit '@{upstream}'; then
-  stop_at_conflicts 'Your commits conflict with the release. Resolve these files, and then run `git commit`:'
+  stop_at_conflicts 'Your commits conflict with the release. Resolve these files, and then run `git commit`:' \
+    'Do not run `git stash pop`, although Git suggests it: `git commit` brings back any uncommitted edits.'
   exit 1
 fi
 stop_at_conflicts 'The release is merged, but your uncommitted edits conflict with it in these files:'

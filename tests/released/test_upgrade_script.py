@@ -160,8 +160,65 @@ def test_another_stopped_command_is_named_and_nothing_changes(clone, command, na
     before = read_state(clone)
 
     assert f"`git {name} --abort`" in upgrade(clone, code=1)
+    assert f"`git {name} --abort`" in run_shell(f"! sh '{ROOT}/scripts/upgrade-clone.sh' 2>&1", clone)
 
     assert read_state(clone) == before
+
+
+def test_a_branch_without_an_upstream_runs_no_script(clone):
+    origin = clone.with_name("origin")
+    write(origin, f"echo lost >'{clone / DRAFT}'\n", "scripts/upgrade-clone.sh")
+    run_shell(COMMIT, origin)
+    run_shell("git switch -qc mine", clone)
+    before = read_state(clone)
+
+    assert "must track the release" in upgrade(clone, code=1)
+
+    assert read_state(clone) == before
+
+
+@pytest.mark.parametrize("after", ["", "git add -A"], ids=["edited", "staged"])
+def test_undoing_a_pull_names_the_edits_that_it_undoes(clone, after):
+    commit(clone, SUMMARY)
+    run_shell(PULL, clone)
+    write(clone, "mine\n", "docs/added.md", DRAFT)
+    run_shell(after, clone)
+
+    output = upgrade(clone)
+
+    assert re.search(r"undid your edits.*:\n((?:  .*\n)*)", output)[1] == "  docs/added.md\n"
+    listing = re.search(r"git diff --stat .*", output)[0].replace("--stat", "--name-only -z")
+    assert run_shell(listing, clone) == f"docs/added.md\0{DRAFT}\0"
+
+
+@pytest.mark.parametrize("name", [SUMMARY, SHIPPED])
+@pytest.mark.parametrize(
+    "after",
+    ["", "git commit -qm Untrack", "git commit -qm Untrack && echo results >.git/info/exclude"],
+    ids=["staged", "committed", "ignored"],
+)
+def test_an_untracked_file_in_the_place_of_a_shipped_one_is_named_and_nothing_changes(clone, name, after):
+    run_shell(f"git rm -q --cached {name}; {after}", clone)
+    write(clone, "mine\n", name, DRAFT)
+    before = read_state(clone)
+
+    assert f"  {name}\n" in upgrade(clone, code=1)
+
+    assert read_state(clone) == before
+    assert not run_shell("git for-each-ref refs/upgrade-clone", clone)
+
+
+def test_the_advice_after_a_conflict_brings_back_the_edits_and_keeps_an_older_stash(clone):
+    commit(clone, RELEASED)
+    write(clone, "stashed\n", DRAFT)
+    stashes = run_shell("git stash -q && git stash list --format=%H", clone)
+    write(clone, "mine\n", DRAFT)
+
+    assert "Do not run `git stash pop`" in upgrade(clone, code=1).splitlines()[-1]
+
+    run_shell("git add docs && git commit --no-edit", clone)
+    assert read(clone, DRAFT) == ["mine"]
+    assert run_shell("git stash list --format=%H", clone) == stashes
 
 
 @pytest.mark.parametrize("use", ["", COMMIT], ids=["uncommitted", "committed"])
