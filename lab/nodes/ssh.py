@@ -458,7 +458,7 @@ def _close_after(limit_s: float, transport: paramiko.Transport) -> Iterator[thre
             if done.wait(min(remaining_s, TICK_S)):
                 return
             now_s = read_connected_s()
-            remaining_s -= min(now_s - tick_start_s, TICK_S)
+            remaining_s -= max(0.0, min(now_s - tick_start_s, TICK_S))
             tick_start_s = now_s
         timed_out.set()
         transport.close()

@@ -28,6 +28,8 @@ SHORT_OUTAGE_S = 5.0
 LATE_RETRY_S = 7.0
 """The time between later tries. `ufw limit ssh` rejects the sixth connection in 30 s, and counts rejected ones too."""
 PING_S = 1.0
+STOPPED_S = 2.0
+"""If a thread oversleeps for so long, the lab was stopped, as by Ctrl-Z."""
 LATE_S = 2.0
 """A longer silence is an outage, even if TCP recovers from it."""
 SILENCE_S = 20.0
@@ -123,7 +125,7 @@ class WatchedHost(SshHost):
         # Counting the ticks leaves out any time in which the lab itself was stopped.
         silent_s = 0.0
         is_outage = False
-        while self._is_connected() and silent_s < SILENCE_S and not self._closed.wait(WAKE_UP_S):
+        while self._is_connected() and silent_s < SILENCE_S and self._tick():
             silent_s += WAKE_UP_S
             if sock.received_bytes > received_bytes:
                 received_bytes = sock.received_bytes
@@ -137,6 +139,14 @@ class WatchedHost(SshHost):
                 self._extend_outage(silent_s - PING_S)
         if not is_outage and not self._closed.is_set():
             self.outages_s.append(0.0)
+
+    def _tick(self) -> bool:
+        """Wait briefly, and return whether the host is still open. A stop of the lab postpones every deadline."""
+        started_s = time.monotonic()
+        is_closed = self._closed.wait(WAKE_UP_S)
+        if (elapsed_s := time.monotonic() - started_s) > STOPPED_S:
+            discount_outage(elapsed_s)
+        return not is_closed
 
     def _reconnect(self) -> bool:
         """Return whether the connection is back. A refused login or a changed host key ends the tries at once."""

@@ -31,6 +31,8 @@ TRANSFER_S = 60.0
 """The time for the input and output of a command, beyond its own limit."""
 ONE_PACKET_BYTES = 16 << 10
 """So much input arrives whole or not at all. A command could take a part of a longer one for all of it."""
+KILLED_AT_LIMIT = 124
+"""The exit status of `timeout`. Unless the lab was stopped, its own limit comes first."""
 COMMANDS_FOLDER = "/run/lab-commands"
 UPLOADS_FOLDER = "/opt/lab/uploads"
 
@@ -85,8 +87,11 @@ class RemoteHost(connection.WatchedHost):
 
     def _run_without_retry(self, command: Command, on_sent: Callable[[int], None] = lambda sent: None) -> Completed:
         started_s = time.monotonic()
-        output = self._execute(self._request_channel(None), command, spare_s=connection.SILENCE_S, on_sent=on_sent)
-        return finish_command(self.name, command, started_s, *output)
+        channel = self._request_channel(None)
+        status, out, err = self._execute(channel, command, spare_s=connection.SILENCE_S, on_sent=on_sent)
+        if status == KILLED_AT_LIMIT:
+            raise TransportError(f"{self.name}: the node has ended {command.argv[0]} while the lab was stopped")
+        return finish_command(self.name, command, started_s, status, out, err)
 
     def _run_with_retries(self, command: Command) -> Output:
         if command.repeatable and len(command.encode_stdin()) <= ONE_PACKET_BYTES:

@@ -1,13 +1,18 @@
 """Commands over a link that fails, against the OpenSSH server of a real node."""
 
+import os
 import random
+import signal
 import threading
 import time
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 
+import psutil
 import pytest
 
+from lab.core.children import Child
 from lab.core.model import CommandError, NodeFault, WaitTimeout
 from lab.nodes.host import Command, Deadline, compute_sha256, wait_until
 from lab.nodes.remote import connection
@@ -211,3 +216,25 @@ def test_the_time_limit_covers_all_tries_of_an_upload(node, link, host, program,
     with pytest.raises(WaitTimeout, match=r"the upload timed out after \d of 8 MiB"):
         host.put({"/opt/lab/slow": program}, timeout_s=4)
     sh(node.host, f"rm -r {UPLOADS_FOLDER}")
+
+
+def upload_and_stop(address, program):
+    """Upload a file, and stop this process once, as Ctrl-Z does."""
+    connection.SILENCE_S = 3
+    stops = [signal.SIGSTOP]
+    with closing(RemoteHost(address, "droplet")) as remote:
+        remote.connect()
+        remote.on_upload = lambda sent, total: sent and stops and os.kill(os.getpid(), stops.pop())
+        remote.put({"/opt/lab/stopped": program}, timeout_s=10)
+    return "uploaded"
+
+
+@pytest.mark.exhaustive
+def test_the_time_in_which_the_lab_is_stopped_does_not_count_against_an_upload(node, program):
+    child = Child(partial(upload_and_stop, node.host.address, program), fork=False)
+    child.start()
+    process = psutil.Process(child.process.pid)
+    wait_until("the stop", lambda: (process.status() == psutil.STATUS_STOPPED, ""), Deadline.after(60))
+    time.sleep(20)
+    process.resume()
+    assert child.join() == "uploaded"
