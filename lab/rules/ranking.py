@@ -130,12 +130,28 @@ def check_sizes(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
     names = [pod.name for pod in pods]
     if len(pods) < 2 or len(set(names)) != len(names):
         raise UsageError(f"an eviction order needs two or more pods with unique names, got {names}")
+    check_distance_from_requests(pods, tolerance_bytes)
+    check_ties(pods, tolerance_bytes)
+    if inseparable := find_inseparable(pods):
+        one, other = inseparable
+        raise UsageError(
+            f"these pods cannot distinguish the models {one} and {other}: "
+            "some order agrees with both, so change the allocations or requests"
+        )
+
+
+def check_distance_from_requests(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
+    """Raise UsageError if a pod's usage is so close to its request that it may or may not exceed it."""
     for pod in pods:
         if abs(pod.above_request_bytes) < tolerance_bytes:
             raise UsageError(
                 f"pod {pod.name} uses {format_mib(abs(pod.above_request_bytes))} more or less than its request, "
                 f"within the tolerance of {format_mib(tolerance_bytes)}: move its allocation away from the request"
             )
+
+
+def check_ties(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
+    """Raise UsageError if two pods are so close in usage over request that either may be ranked first."""
     for one, other in itertools.combinations(pods, 2):
         distance = abs(one.above_request_bytes - other.above_request_bytes)
         if distance < tolerance_bytes or distance == 0:
@@ -143,13 +159,15 @@ def check_sizes(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
                 f"pods {one.name} and {other.name} differ by {format_mib(distance)} in usage over request, within the "
                 f"tolerance of {format_mib(tolerance_bytes)}: set their allocations further apart"
             )
+
+
+def find_inseparable(pods: Sequence[RankedPod]) -> tuple[str, str] | None:
+    """Return the names of two models that some eviction order of these pods would both fit, or None."""
     ranked = {name: model.rank(pods) for name, model in select_applicable_models(pods).items()}
-    for one_model, other_model in itertools.combinations(ranked, 2):
-        if not are_separable(ranked[one_model], ranked[other_model]):
-            raise UsageError(
-                f"these pods cannot distinguish the models {one_model} and {other_model}: "
-                "some order agrees with both, so change the allocations or requests"
-            )
+    for one, other in itertools.combinations(ranked, 2):
+        if not are_separable(ranked[one], ranked[other]):
+            return one, other
+    return None
 
 
 def _group_by(pods: Sequence[RankedPod], key: Callable[[RankedPod], Any]) -> Groups:

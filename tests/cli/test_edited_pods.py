@@ -275,3 +275,12 @@ def test_the_plan_is_silent_about_the_order_once_the_claim_has_the_predicted_one
 
     assert predicted == "['emp', 'be', 'ctl', 'gua-ctl', 'gua-emp']"
     assert "warning: claim" not in lab(clone, *arguments)
+
+
+def test_the_refusal_of_a_pod_that_uses_its_request_does_not_blame_chance(clone):
+    apply(resize(256))
+
+    refusal = lab(clone, "plan", "--versions", ",".join(VERSIONS), "--provider", "local", code=EXIT_USAGE)
+
+    assert f"{CASES}: in the eviction stage, pod evict-emp uses 1 MiB more or less than its request" in refusal
+    assert "chance" not in refusal

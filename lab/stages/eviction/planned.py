@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 
 from lab.core.formatting import MIB
 from lab.core.model import JSON, Cell, UsageError
 from lab.experiment.model import Experiment
 from lab.rules import ranking
-from lab.rules.cgroups import BURSTABLE
 from lab.rules.pods import NODE_CRITICAL
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.ranking import Model, RankedPod
@@ -70,23 +67,26 @@ def _find_priority(experiment: Experiment, spec: JSON) -> int | None:
 
 
 def check_ties(stage: str, experiment: Experiment, pods: Sequence[RankedPod]) -> None:
-    """Raise UsageError if two pods, or a pod's usage and its request, are so close that chance decides the order."""
-    # Pods that differ only in their usage over request leave no two models to tell apart, so only a tie is refused.
-    alike = [replace(pod, qos=BURSTABLE, usage_bytes=0, memory_request_bytes=-pod.above_request_bytes) for pod in pods]
+    """Raise UsageError if a pod's usage is too close to its request, or if chance decides the order of two pods."""
+    files = name_files(experiment, pods)
+    tolerance_bytes = LEAST_DISTANCE_MIB * MIB
     try:
-        ranking.check_sizes(alike, LEAST_DISTANCE_MIB * MIB)
+        ranking.check_distance_from_requests(pods, tolerance_bytes)
     except UsageError as error:
-        files = name_files(experiment, pods)
+        raise UsageError(f"{files}: in the {stage} stage, {error}") from error
+    try:
+        ranking.check_ties(pods, tolerance_bytes)
+    except UsageError as error:
         raise UsageError(f"{files}: chance would decide the order in the {stage} stage, because {error}") from error
 
 
 def find_inseparable(pods: Sequence[RankedPod]) -> tuple[Model, Model] | None:
     """Return two ranking models that some eviction order of these pods would both fit, or None if there are none."""
-    models = ranking.select_applicable_models(pods).values()
-    for one, other in itertools.combinations(models, 2):
-        if not ranking.are_separable(one.rank(pods), other.rank(pods)):
-            return one, other
-    return None
+    names = ranking.find_inseparable(pods)
+    if names is None:
+        return None
+    one, other = names
+    return ranking.MODELS[one], ranking.MODELS[other]
 
 
 def name_files(experiment: Experiment, pods: Sequence[RankedPod]) -> str:
