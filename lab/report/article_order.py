@@ -24,7 +24,8 @@ ORDERS = {
 """The eviction order of the bundled pods, by stage."""
 POD_DIGESTS = {"eviction": "d85389cd965aa90b", "eviction-priority": "d1e8fa08c87a5b9b"}
 """The start of the hash of those pods' manifests. In a clone, the user edits the bundled files themselves."""
-RELEASED_EFFECT = f"'unchanged' if all([order == {ORDERS['eviction']} for order in orders]) else 'changed'"
+RELEASED_EFFECT = "'unchanged' if all([order == {order} for order in orders]) else 'changed'"
+"""The effect of the bundled claim. Whoever renames or removes a pod has to edit its list, so any list is recognised."""
 UNCHANGED = "unchanged"
 CANNOT_TELL = "cannot tell"
 
@@ -41,8 +42,7 @@ def read_effect(claim: Claim, attempt: Reading | None) -> tuple[str, bool | None
     evictions = attempt.observation
     if text == NOT_MEASURED or not isinstance(evictions, Evictions):
         return text, good
-    is_released = claim.effect is not None and _is_same(claim.effect.show, RELEASED_EFFECT)
-    if not is_released or _has_article_pods(attempt):
+    if not _has_released_effect(claim) or _has_article_pods(attempt):
         return text, good
     follows_usage = "kubelet_source" in (evictions.models or ())
     if follows_usage and _has_evicted_empty_block(attempt, evictions):
@@ -71,6 +71,15 @@ def explain_falsified(claim: Claim, attempts: Sequence[Reading]) -> str:
 def advise_edit(claim: Claim) -> str:
     """Return a clause that says where to write another eviction order."""
     return f"write yours in `predict` (CLAIM.md line {claim.predict_line}) and in `falsify`"
+
+
+def _has_released_effect(claim: Claim) -> bool:
+    """Return whether a claim's effect calls one listed eviction order "unchanged", and every other one "changed"."""
+    if claim.effect is None:
+        return False
+    show = claim.effect.show
+    lists = [ast.unparse(node) for node in ast.walk(compile_expression(show)) if isinstance(node, ast.List)]
+    return len(lists) == 1 and _is_same(show, RELEASED_EFFECT.format(order=lists[0]))
 
 
 def _is_same(expression: str, released: str) -> bool:

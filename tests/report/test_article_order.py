@@ -99,6 +99,14 @@ def test_an_older_or_reworded_copy_of_the_claim_is_recognised_and_the_users_own_
     assert [read_effect(claim, reading)[0] for claim in (older, reworded, own)] == ["unchanged", "unchanged", "ctl"]
 
 
+@pytest.mark.parametrize("instead_of_ctl", ["'web', ", ""])
+def test_the_list_of_a_renamed_or_removed_pod_does_not_blame_the_empty_block(readings, instead_of_ctl):
+    show = ORDER.effect.show.replace("'ctl', ", instead_of_ctl)
+    claim = replace(ORDER, effect=replace(ORDER.effect, show=show))
+
+    assert read_effect(claim, edit_control_pod(reorder(readings["eviction"]))) == ("unchanged", None)
+
+
 def test_the_end_of_a_run_does_not_say_that_earlier_pods_changed_the_order(readings):
     new = replace(readings["eviction"], is_reference=False, run_id="new")
     news = News(run_id="new", incomparable={new.path: edit_control_pod(reorder(readings["eviction"]))})
