@@ -74,7 +74,8 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     container_id: str = field(default="", name="containerID")
     state: ContainerState
     last_state: ContainerState = ContainerState()
-    resources: JSON = {}
+    resources: JSON | None = None
+    """None if in-place resize is disabled. Otherwise, even a container without requests reports ``{}``."""
     counts_as_written: bool = False
     """Whether ``restarts`` is the written count. Set by :func:`read_status`."""
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from lab.core.model import JSON, NodeError
 from lab.experiment.substitution.table import NODE
-from lab.kubernetes.client.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
+from lab.kubernetes.client.status import NOT_CREATED, Condition, StateDetails, Status, read_status
 from lab.rules.pods import will_restart
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.collecting.context import StageContext
@@ -161,23 +161,20 @@ def _compare_with_spec(pod: JSON, status: Status, containers: Sequence[JSON]) ->
     for sidecar in sidecars:
         if not statuses.get(sidecar["name"], NOT_CREATED).is_running:
             return "has a sidecar that is not running"
-    generation = pod["metadata"].get("generation")
-    if generation == 1:
+    if pod["metadata"].get("generation") == 1:
         return ""
     for container in (*sidecars, *containers):
-        container_status = statuses[container["name"]]
-        # Before 1.33, a pod has no generation, and its status has resources only if it can be resized.
-        is_comparable = generation is not None or bool(container_status.resources)
-        if is_comparable and not _has_resources(container, container_status):
+        reported = statuses[container["name"]].resources
+        if reported is not None and not _has_resources(container, reported):
             return RESIZING
     return "" if _has_pod_limits(spec, status) else RESIZING
 
 
-def _has_resources(container: JSON, status: ContainerStatus) -> bool:
+def _has_resources(container: JSON, reported: JSON) -> bool:
     """Compare what can be resized. The status may also list limits that are inherited from the pod."""
     for kind in ("requests", "limits"):
         desired = container.get("resources", {}).get(kind, {})
-        actual = status.resources.get(kind, {})
+        actual = reported.get(kind, {})
         for name in desired.keys() & ROUNDING.keys():
             if name not in actual or parse_quantity(actual[name]) != parse_quantity(desired[name]):
                 return False

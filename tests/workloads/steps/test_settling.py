@@ -164,8 +164,19 @@ def test_a_pod_whose_containers_have_all_ended_still_needs_its_final_phase():
     assert get_transient_state(ended) == "not ready"
 
 
-@pytest.mark.parametrize(("reported", "expected"), [({}, ""), (NEW, ""), (OLD, "is being resized")])
-def test_without_a_generation_only_reported_resources_are_compared(reported, expected):
-    old = pod(containerStatuses=container("app", reported), initContainerStatuses=container("proxy", reported))
-    del old["metadata"]["generation"]
-    assert get_transient_state(old) == expected
+@pytest.mark.parametrize("generation", [None, 2])
+@pytest.mark.parametrize(
+    ("reported", "expected"), [(None, ""), (NEW, ""), (OLD, "is being resized"), ({}, "is being resized")]
+)
+def test_resources_are_compared_only_if_the_status_has_the_field(generation, reported, expected):
+    """With in-place resize disabled, a patch increments the generation, but the kubelet reports no resources."""
+    statuses = container("app", reported), container("proxy", reported)
+    patched = pod(containerStatuses=statuses[0], initContainerStatuses=statuses[1])
+    if reported is None:
+        for (status,) in statuses:
+            del status["resources"]
+    if generation is None:
+        del patched["metadata"]["generation"]
+    else:
+        patched["metadata"]["generation"] = generation
+    assert get_transient_state(patched) == expected
