@@ -9,14 +9,14 @@ from functools import cached_property
 
 from lab.core.formatting import group_pairs
 from lab.core.model import JSON, sha256_text
-from lab.experiment import reach
-from lab.manifest.workloads import NAMESPACED_KINDS, Object, get_mapping
+from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.tools.check.definitions import rank_nearness
-from lab.tools.pods.scope import Candidates, Scopes, has_pods, select_security_labels
+from lab.tools.pods.scope import POD_SECURITY, Candidates, Scopes, has_pods, select_security_labels
 from lab.tools.reader.file_parts import InputParts
 from lab.tools.reader.parts import ObjectPart, Role
 
-_POLICY_KINDS = (*NAMESPACED_KINDS, "Namespace")
+_POLICY_KINDS = ("LimitRange", "Namespace")
+"""The kinds for which ``-n`` can change the answer. The check applies no ResourceQuota."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,7 +39,7 @@ class Scope:
 
 @dataclass(frozen=True, kw_only=True)
 class UnmatchedPolicy:
-    """A LimitRange, ResourceQuota or Namespace with Pod Security labels that reaches no pod."""
+    """A LimitRange, or a Namespace with Pod Security labels, that reaches no pod."""
 
     part: ObjectPart
     namespace: str | None
@@ -84,7 +84,7 @@ class ScopeIndex:
         for group in groups.values():
             for candidate in group.values():
                 policy = self._parts[candidate.obj.part_key]
-                if policy.key not in reached and not _is_base(policy) and reach.acts_on_pods(dict(policy.value)):
+                if policy.key not in reached and not _is_base(policy) and _acts_on_pods(policy.value):
                     unmatched.append(UnmatchedPolicy(part=policy, namespace=candidate.namespace))
         return unmatched
 
@@ -98,6 +98,14 @@ class ScopeIndex:
         placements = self._scopes.place(_name_output(part), part.namespace)
         reaching = [self._parts[obj.part_key] for placement in placements[:1] for obj in placement.context]
         return [other for other in reaching if other.unit == part.unit or not _is_base(other)]
+
+
+def _acts_on_pods(policy: Object) -> bool:
+    """Return whether a LimitRange or a Namespace can change or reject a pod."""
+    if policy["kind"] == "Namespace":
+        return select_security_labels(policy).get(f"{POD_SECURITY}enforce") not in (None, "privileged")
+    limits = list_mappings(get_mapping(policy, "spec"), "limits")
+    return any(limit.get("type") in ("Container", "Pod") for limit in limits)
 
 
 def _is_base(part: ObjectPart) -> bool:

@@ -610,10 +610,10 @@ WOULD_APPLY = "would apply if deployed with the pods that have no namespace"
 @pytest.mark.parametrize(
     ("policies", "subject", "namespace"),
     [
-        (join(LIMITS, QUOTA, RESTRICTED), "LimitRange defaults (policy.yaml:1) and 2 more", "shop"),
+        (join(LIMITS, QUOTA, RESTRICTED), "LimitRange defaults (policy.yaml:1) and 1 more", "shop"),
         (RESTRICTED, "Namespace shop (policy.yaml:1)", "shop"),
-        (QUOTA.replace(", namespace: shop", ""), "ResourceQuota few (policy.yaml:1)", "NAMESPACE"),
-        (join(QUOTA, LIMITS.replace("shop", "batch")), "ResourceQuota few (policy.yaml:1) and 1 more", "NAMESPACE"),
+        (LIMITS.replace(", namespace: shop", ""), "LimitRange defaults (policy.yaml:1)", "NAMESPACE"),
+        (join(RESTRICTED, LIMITS.replace("shop", "batch")), "Namespace shop (policy.yaml:1) and 1 more", "NAMESPACE"),
     ],
     ids=["all kinds", "labels", "no namespace", "two namespaces"],
 )
@@ -642,6 +642,13 @@ def test_other_policies_get_no_warning(check, files, flags):
     code, output, _ = check({"policy.yaml": LIMITS} | files, f". {ONE} {flags}")
 
     assert WOULD_APPLY not in output
+    assert code == 0
+
+
+def test_no_namespace_is_advised_for_a_quota_because_the_check_applies_none(check):
+    code, output, _ = check(UNPLACED | {"policy.yaml": QUOTA}, f". {ONE}")
+
+    assert "`-n" not in output
     assert code == 0
 
 
