@@ -13,7 +13,7 @@ import functools
 import math
 import operator
 import statistics
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -26,6 +26,11 @@ from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
 from lab.core.partial_text import UNKNOWN_KEYS, PartialList, PartialText, TextReader, UnknownPart
+
+Doubts = Mapping[ast.AST, Collection[str]]
+"""The comparisons that are undecided if an operand has one of these texts."""
+ANY_TEXT = "CONTAINER"
+"""In :data:`Doubts`, it stands for whichever name of a container is compared."""
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -109,9 +114,9 @@ class Result:
         return f"; found {', '.join(parts)}"
 
 
-def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
+def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any], doubts: Doubts | None = None) -> Result:
     """Evaluate an expression that must be true or false. A measured list, such as ``killed``, is true unless empty."""
-    result = evaluate_expression(expression, cell, view, is_condition=True)
+    result = evaluate_expression(expression, cell, view, is_condition=True, doubts=doubts)
     if result.reason:
         return result
     if (value := operands.parse_boolean(result.value)) is not None:
@@ -123,13 +128,17 @@ def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> 
     return Result(value=None, reason=reason, reads=result.reads)
 
 
-def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any], *, is_condition: bool = False) -> Result:
+def evaluate_expression(
+    expression: str, cell: Cell, view: Mapping[str, Any], *, is_condition: bool = False, doubts: Doubts | None = None
+) -> Result:
     """Evaluate an expression. A missing value or an error leaves it undecided."""
     reads: dict[str, Any] = {}
     names = _ViewRecord("", {**view, "minor": cell.minor, "version": cell.version}, reads)
     gate = functools.partial(_read_gate, cell, reads)
     try:
         evaluator = _build_evaluator(names, gate)
+        if doubts is not None:
+            _allow_doubts(evaluator, doubts)
         value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
         if is_condition and isinstance(value, HiddenList):
             value = operands.is_true(value)
@@ -159,6 +168,52 @@ def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator.nodes[ast.Attribute] = evaluate_attribute
     evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluator._eval)
     return evaluator
+
+
+def _allow_doubts(evaluator: Any, doubts: Doubts) -> None:
+    """Make a doubtful comparison undecided, and also a missing value, so that the rest can decide the expression."""
+    original = dict(evaluator.nodes)
+
+    def evaluate_or_leave_undecided(evaluate: Callable[[ast.expr], Any], node: ast.expr) -> Any:
+        try:
+            return evaluate(node)
+        except Missing as error:
+            return Undecided(str(error))
+
+    def evaluate_comparison(node: ast.expr) -> Any:
+        if node in doubts and _rests_on(doubts[node], node, evaluator._eval):
+            return Undecided("it compares an impossible text")
+        return original[type(node)](node)
+
+    def evaluate_comprehension(node: ast.expr) -> Any:
+        items = original[type(node)](node)
+        # `any(pod == 'wbe' for pod in evicted)` is as doubtful as `'wbe' in evicted`, even if the list is empty.
+        if not items and any(child in doubts for child in ast.walk(node)):
+            return Undecided("it looks for an impossible text")
+        return items
+
+    for kind in (ast.Compare, ast.Call):
+        evaluator.nodes[kind] = functools.partial(evaluate_or_leave_undecided, evaluate_comparison)
+    evaluator.nodes[ast.ListComp] = evaluator.nodes[ast.GeneratorExp] = evaluate_comprehension
+    evaluate_operand = functools.partial(evaluate_or_leave_undecided, evaluator._eval)
+    evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluate_operand)
+
+
+def _rests_on(texts: Collection[str], comparison: ast.expr, evaluate: Callable[[ast.expr], Any]) -> bool:
+    """Return whether a comparison needs one of these texts. ``pod in ['web', 'wbe']`` does not for the pod ``web``."""
+
+    def has_text(value: Any) -> bool:
+        if isinstance(value, list):
+            return any(map(has_text, value))
+        return isinstance(value, str) and (value in texts or ANY_TEXT in texts)
+
+    children = comparison.args if isinstance(comparison, ast.Call) else ast.iter_child_nodes(comparison)
+    sides = [_unwrap(evaluate(child)) for child in children if isinstance(child, ast.expr)]
+    match comparison, sides:
+        case ast.Compare(ops=[ast.In() | ast.NotIn()]), [item, list(members)] if not has_text(item):
+            if operands.contains(item, [member for member in members if not has_text(member)]) is True:
+                return False
+    return has_text(sides)
 
 
 def _evaluate_and_or(evaluate: Callable[[ast.expr], Any], node: ast.BoolOp) -> Any:

@@ -12,7 +12,7 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.claims.named_pods import explain_unknown_containers, explain_unknown_pods, find_absent_victims
+from lab.claims.named_pods import find_absent_victims, find_impossible_texts
 from lab.claims.reads import find_unknown_choices
 from lab.claims.unstarted import find_unstarted
 from lab.core.model import (
@@ -97,8 +97,8 @@ def judge(
         else:
             judgement = language.judge(claim, cell, view, cause)
             if view is not None and judgement.verdict is not Verdict.UNKNOWN:
-                error = explain_unknown_pods(claim, stage, view, measured)
-                if error := error or explain_unknown_containers(claim, stage, view, measured or (), read_containers):
+                doubts, error = find_impossible_texts(claim, stage, view, measured, read_containers)
+                if error and language.judge(claim, cell, view, doubts=doubts).verdict is not judgement.verdict:
                     judgement = replace(judgement, verdict=Verdict.UNKNOWN, reason=error)
                 else:
                     sought, others = find_absent_victims(claim, shape, read_absences)

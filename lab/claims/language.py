@@ -13,7 +13,14 @@ import yaml
 
 from lab.claims import rounding
 from lab.claims.code_blocks import CodeBlock, find_code_blocks
-from lab.claims.expressions import ExpressionError, Result, compile_expression, evaluate_condition, evaluate_expression
+from lab.claims.expressions import (
+    Doubts,
+    ExpressionError,
+    Result,
+    compile_expression,
+    evaluate_condition,
+    evaluate_expression,
+)
 from lab.core.model import Cell, Judgement, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
 
@@ -139,17 +146,20 @@ def list_expressions(claim: Claim) -> list[ast.expr]:
     return [compile_expression(text) for text in texts if text]
 
 
-def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "") -> Judgement:
+def judge(
+    claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "", doubts: Doubts | None = None
+) -> Judgement:
     """Return the verdict of a claim that :func:`applies` to the cell. Missing or invalid values give UNKNOWN.
 
     ``problem`` says why the view, or a value in it, is None. The cell's ``minor`` and ``version`` shadow its names.
+    With ``doubts``, the verdict is UNKNOWN unless the other comparisons decide it.
     """
     if view is None:
         verdict = Verdict.UNKNOWN
         reason = problem or "there is no record to judge"
     else:
-        predicted = evaluate_condition(claim.predict, cell, view)
-        falsified = evaluate_condition(claim.falsify, cell, view)
+        predicted = evaluate_condition(claim.predict, cell, view, doubts)
+        falsified = evaluate_condition(claim.falsify, cell, view, doubts)
         verdict, reason = _decide_verdict(claim, predicted, falsified, problem)
     return Judgement(claim=claim.id, verdict=verdict, reason=reason, claim_digest=claim.digest)
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from lab.claims.expressions import Doubts
 from lab.claims.language import Claim
 from lab.claims.reads import Mention, Read, list_mentions, list_reads
 from lab.claims.unstarted import describe_unstarted
@@ -19,10 +20,30 @@ from lab.stages.common.values.declarations import Shape
 VICTIM_LISTS = ("evicted", "ranked", "preempted", "killed", "killed_containers")
 
 
-def explain_unknown_pods(claim: Claim, stage: Stage, view: Mapping[str, Any], measured: Collection[str] | None) -> str:
+def find_impossible_texts(
+    claim: Claim,
+    stage: Stage,
+    view: Mapping[str, Any],
+    measured: Collection[str] | None,
+    read_entries: Callable[[], Collection[str]],
+) -> tuple[Doubts, str]:
+    """Return the comparisons with a pod or container that no list can have, and an error message if there is one."""
+
+    def explain(mentions: Sequence[Mention]) -> str:
+        error = _explain_unknown_pods(mentions, stage, view, measured)
+        return error or _explain_unknown_containers(mentions, view, measured or (), read_entries)
+
+    impossible = [mention for mention in list_mentions(claim, stage.record.describe({})) if explain([mention])]
+    doubts = group_pairs((mention.comparison, mention.text) for mention in impossible if mention.comparison)
+    return doubts, explain(impossible)
+
+
+def _explain_unknown_pods(
+    mentions: Sequence[Mention], stage: Stage, view: Mapping[str, Any], measured: Collection[str] | None
+) -> str:
     """Say which pods of a claim the stage did not have, or calls otherwise. Such a name is in no list."""
     unknown = []
-    for mention in list_mentions(claim, stage.record.describe({})):
+    for mention in mentions:
         if mention.is_pod and measured is not None and _name_pod(mention) not in measured:
             unknown.append(mention.text)
         if spelling := _find_other_spelling(mention, view):
@@ -33,16 +54,15 @@ def explain_unknown_pods(claim: Claim, stage: Stage, view: Mapping[str, Any], me
     return f"the {stage.name} stage measured no pod {' or '.join(dict.fromkeys(unknown))}: {remedy}"
 
 
-def explain_unknown_containers(
-    claim: Claim,
-    stage: Stage,
+def _explain_unknown_containers(
+    mentions: Sequence[Mention],
     view: Mapping[str, Any],
     measured: Collection[str],
     read_entries: Callable[[], Collection[str]],
 ) -> str:
     """Say which texts of a claim ``killed_containers`` cannot have. ``read_entries`` returns those that it can."""
     errors = []
-    for mention in list_mentions(claim, stage.record.describe({})):
+    for mention in mentions:
         if mention.is_container and mention.text not in _list_recorded(mention, view):
             errors.append(_explain_entry(mention.text, read_entries(), measured))
     return "; ".join(dict.fromkeys(filter(None, errors)))

@@ -9,6 +9,7 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
+from lab.claims.expressions import ANY_TEXT
 from lab.claims.language import Claim, list_expressions
 from lab.stages.common.values.declarations import Choices, Each, PodNames, RecordShape, Shape
 
@@ -62,6 +63,8 @@ class Mention:
     """The lists of pods in which the claim may look for it."""
     is_container: bool = False
     """Whether it can only be meant as a whole entry of ``killed_containers``, such as ``web/app``."""
+    comparison: ast.AST | None = None
+    """The comparison that has it, unless it selects a pod."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,11 +187,11 @@ class _Finder:
             self._compare_lists(operands)
         if _tests_equality(node):
             for left, right in pairwise(sides):
-                self._mention(left, right)
-                self._mention(right, left)
+                self._mention(node, left, right)
+                self._mention(node, right, left)
         return _join(operands) if isinstance(node, ast.BinOp | ast.BoolOp) else [None]
 
-    def _mention(self, side: _Options, other_side: _Options) -> None:
+    def _mention(self, comparison: ast.AST, side: _Options, other_side: _Options) -> None:
         others = _list_words(other_side)
         pods = [other for other in others if isinstance(other, _Pods)]
         is_entry = bool(pods) and pods == others
@@ -197,9 +200,9 @@ class _Finder:
         lists = tuple(entry.read for entry in pods)
         for word in _list_words(side):
             if word and isinstance(word, str):
-                self.mentions.append(Mention(word, is_pod, lists, is_container))
+                self.mentions.append(Mention(word, is_pod, lists, is_container, comparison))
             elif is_container and isinstance(word, _ContainerName):
-                self.mentions.append(Mention("CONTAINER", is_pod, lists, is_container))
+                self.mentions.append(Mention(ANY_TEXT, is_pod, lists, is_container, comparison))
 
     def _check_choices(self, operands: _Options) -> None:
         words = _list_words(operands)
@@ -259,8 +262,8 @@ class _Finder:
         if any(isinstance(option, _Pods) and not option.depth for option in containers):
             # It looks for a part of a name.
             return
-        self._mention(keys, containers)
-        self._mention([option for option in containers if isinstance(option, _List)], keys)
+        self._mention(node, keys, containers)
+        self._mention(node, [option for option in containers if isinstance(option, _List)], keys)
         self._check_choices(keys + containers)
         self._count(containers, 1, keys)
         self._compare_lists(keys + containers)

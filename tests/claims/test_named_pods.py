@@ -265,6 +265,62 @@ def test_a_text_that_killed_containers_cannot_have_is_no_pass(text, advice):
     assert advice in judgement.reason
 
 
+KILLED = "steps.start.killed_containers"
+IMPOSSIBLE = [
+    f"'dead/envoy' in {KILLED}",
+    f"'main' not in {KILLED}",
+    f"same({KILLED}, ['dead/envoy'])",
+    f"any(name in {KILLED} for name in steps.start.pods.dead.containers)",
+    "'larg' in steps.low.evicted",
+    "'larg' not in steps.start.evicted",
+    "'agent' in steps.low.evicted",
+    "any(pod == 'larg' for pod in steps.start.evicted)",
+    "len([pod for pod in steps.low.evicted if pod == 'larg']) == 0",
+]
+
+
+@pytest.mark.parametrize("impossible", IMPOSSIBLE)
+def test_an_impossible_text_cancels_only_a_verdict_that_rests_on_it(impossible):
+    true, false = f"'dead/main' in {KILLED}", f"'large/main' in {KILLED}"
+    expected = {
+        impossible: Verdict.UNKNOWN,
+        f"{true} or {impossible}": Verdict.HELD,
+        f"{impossible} or {true}": Verdict.HELD,
+        f"any([{impossible}, {true}])": Verdict.HELD,
+        f"not ({impossible} and {false})": Verdict.HELD,
+        f"{impossible} and {false}": Verdict.FALSIFIED,
+        f"all([{false}, {impossible}])": Verdict.FALSIFIED,
+        f"{false} or {impossible}": Verdict.UNKNOWN,
+        f"{true} and not ({impossible})": Verdict.UNKNOWN,
+        f"any([{impossible}, {false}])": Verdict.UNKNOWN,
+    }
+
+    verdicts = [judgement.verdict for judgement in judge(*expected)]
+
+    assert dict(zip(expected, verdicts, strict=True)) == expected
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        f"any(name in {KILLED} for name in ['dead/envoy', {{!r}}])",
+        f"any(name in ['dead/envoy', {{!r}}] for name in {KILLED})",
+        f"{KILLED}[0] in ['dead/envoy', {{!r}}]",
+    ],
+)
+def test_another_text_of_the_same_list_can_decide(template):
+    killed, spared = judge(template.format("dead/main"), template.format("large/main"))
+
+    assert (killed.verdict, spared.verdict) == (Verdict.HELD, Verdict.UNKNOWN)
+    assert "no container envoy" in spared.reason
+
+
+def test_an_impossible_text_is_valid_in_another_comparison():
+    (judgement,) = judge(f"'main' in {KILLED} or 'main' in steps.start.pods.dead.containers")
+
+    assert judgement.verdict is Verdict.HELD
+
+
 @pytest.mark.parametrize(
     "text",
     [
