@@ -152,6 +152,20 @@ def evaluate_expression(
     return Result(value=value, reads=reads)
 
 
+def decide_from_name(test: ast.expr, variable: str, name: str) -> bool | None:
+    """Return the truth of a test if one ``variable`` is ``name``, or None if it depends on anything else."""
+
+    def read_gate(*_: Any, **__: Any) -> bool:
+        raise Missing("the feature gates are unknown")
+
+    evaluator = _build_evaluator(_ViewRecord("", {variable: operands.Text(name)}, {}), read_gate)
+    _allow_doubts(evaluator, {})
+    try:
+        return bool(operands.is_true(evaluator.eval("", previously_parsed=test)))
+    except (Missing, simpleeval.InvalidExpression, *_PYTHON_ERRORS):
+        return None
+
+
 def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator = simpleeval.EvalWithCompoundTypes(operators=dict(_OPERATORS), names=names)
     # Replace the functions that the constructor adds (list, tuple, dict and set).

@@ -117,7 +117,8 @@ def find_absent_victims(
     for pod, mentions in by_pod.items():
         if reads_any_pod or not all(_select_victim_lists(mention.lists) for mention in mentions):
             continue
-        steps = _list_steps([read for mention in mentions for read in mention.lists], absences)
+        searched = [read for mention in mentions if not mention.is_exclusion for read in mention.lists]
+        steps = _list_steps(searched, absences)
         if steps and all(pod in absences[step] for step in steps):
             sought.append(AbsentPod(pod, f"did not run in step {' or '.join(steps)}", absences[steps[-1]][pod].reason))
 

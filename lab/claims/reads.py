@@ -9,12 +9,25 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from lab.claims.api_objects import ApiShape
-from lab.claims.expressions import ANY_TEXT
+from lab.claims.expressions import ANY_TEXT, decide_from_name
 from lab.claims.language import Claim, list_expressions
 from lab.stages.common.values.declarations import Choices, Each, PodNames, RecordShape, Shape
 
 OWNERS = ("step", "pod", "container")
 """The kinds of collections whose members own values. Any other value belongs to the stage."""
+
+
+@dataclass(frozen=True, slots=True)
+class Guard:
+    """A ``test`` that must have the truth ``outcome`` before a claim reads the pod whose name is in ``variable``."""
+
+    variable: str
+    test: ast.expr
+    outcome: bool
+
+    def excludes(self, pod: str) -> bool:
+        """Return whether the name alone rules out a pod, as ``p != 'big'`` does for ``big``."""
+        return decide_from_name(self.test, self.variable, pod) is (not self.outcome)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +45,16 @@ class Read:
     """The length of the list with which the claim compares it, if any."""
     is_of_listed_pod: bool = False
     """Whether the pod is taken from a list, as in ``pods[evicted[0]]``."""
+    guards: tuple[Guard, ...] = ()
+    """What the name of the pod has to pass, if it may be any."""
+    excluded: frozenset[str] = frozenset()
+    """The pods that the enclosing comprehension leaves out by name, if this is a list of a step."""
+
+    def may_be_of(self, pod: str) -> bool:
+        """Return whether the value may be that of a pod."""
+        if self.pod is not None:
+            return self.pod == pod
+        return pod not in self.excluded and not any(guard.excludes(pod) for guard in self.guards)
 
     @property
     def value(self) -> str:
@@ -65,6 +88,8 @@ class Mention:
     """Whether it can only be meant as a whole entry of ``killed_containers``, such as ``web/app``."""
     comparison: ast.AST | None = None
     """The comparison that has it, unless it selects a pod."""
+    is_exclusion: bool = False
+    """Whether a comprehension leaves out this pod, as in ``for p in evicted if p != 'big'``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,11 +118,18 @@ class _Pods:
     has_containers: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class _PodName:
+    """Any key of ``pods`` that passes the ``guards``."""
+
+    guards: tuple[Guard, ...] = ()
+
+
 class _ContainerName:
     """Any key of a pod's ``containers``."""
 
 
-_Options: TypeAlias = "list[_Part | _List | _Pods | _ContainerName | Choices | str | None]"
+_Options: TypeAlias = "list[_Part | _List | _Pods | _PodName | _ContainerName | Choices | str | None]"
 """What an expression may evaluate to. A string is a constant, and None is anything that holds no further values.
 
 Choices stand for both such a list and its items.
@@ -169,7 +201,10 @@ class _Finder:
                 return self._resolve_comprehension(node, variables)
             case ast.IfExp():
                 self.resolve(node.test, variables)
-                return self.resolve(node.body, variables) + self.resolve(node.orelse, variables)
+                body = self.resolve(node.body, _narrow(variables, node.test, outcome=True))
+                return body + self.resolve(node.orelse, _narrow(variables, node.test, outcome=False))
+            case ast.BoolOp():
+                return self._resolve_and_or(node, variables)
             case ast.Call(func=ast.Name(id="len" | "list" | "sorted" | "min" | "max" as function)):
                 items = self._iterate_arguments(node, variables)
                 if function in ("len", "sorted"):
@@ -189,7 +224,15 @@ class _Finder:
             for left, right in pairwise(sides):
                 self._mention(node, left, right)
                 self._mention(node, right, left)
-        return _join(operands) if isinstance(node, ast.BinOp | ast.BoolOp) else [None]
+        return _join(operands) if isinstance(node, ast.BinOp) else [None]
+
+    def _resolve_and_or(self, node: ast.BoolOp, variables: Mapping[str, _Options]) -> _Options:
+        operands: _Options = []
+        for operand in node.values:
+            operands += self.resolve(operand, variables)
+            variables = _narrow(variables, operand, outcome=isinstance(node.op, ast.And))
+        self.read_all(operands)
+        return _join(operands)
 
     def _mention(self, comparison: ast.AST, side: _Options, other_side: _Options) -> None:
         others = _list_words(other_side)
@@ -247,13 +290,33 @@ class _Finder:
 
     def _resolve_comprehension(self, node: ast.ListComp | ast.GeneratorExp, outer: Mapping[str, _Options]) -> _Options:
         variables = dict(outer)
+        first_read = len(self.reads)
+        excluded: set[str] = set()
         for clause in node.generators:
             iterable = self.resolve(clause.iter, variables)
             variables[ast.unparse(clause.target)] = self._iterate(iterable)
             self._count(iterable, depth=1)
             for test in clause.ifs:
-                self.resolve(test, variables)
-        return [_List(self.resolve(node.elt, variables))]
+                excluded |= self._resolve_filter(test, variables)
+                variables = _narrow(variables, test, outcome=True)
+        items = self.resolve(node.elt, variables)
+        for index, read in enumerate(self.reads[first_read:], first_read):
+            if read.owner == "step":
+                self.reads[index] = replace(read, excluded=read.excluded | excluded)
+        return [_List(items)]
+
+    def _resolve_filter(self, test: ast.expr, variables: Mapping[str, _Options]) -> set[str]:
+        """Record the ``if`` of a comprehension, and return the pods that it names in order to leave them out."""
+        first_mention = len(self.mentions)
+        self.resolve(test, variables)
+        names = [name for name, options in variables.items() if any(map(_may_name_pod, options))]
+        guards = [Guard(name, test, outcome=True) for name in names]
+        excluded = set()
+        for index, mention in enumerate(self.mentions[first_mention:], first_mention):
+            if mention.comparison and any(guard.excludes(mention.text) for guard in guards):
+                self.mentions[index] = replace(mention, is_exclusion=True)
+                excluded.add(mention.text)
+        return excluded
 
     def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
         keys = self.resolve(node.left, variables)
@@ -283,7 +346,7 @@ class _Finder:
             else:
                 # A mapping gives its keys, but only if none of its listed values is missing.
                 self._select([option], [None])
-                items.append(_ContainerName() if _has_containers(option) else None)
+                items.append(_describe_key(option))
         return items
 
     def _select(self, options: _Options, keys: _Options) -> _Options:
@@ -296,7 +359,11 @@ class _Finder:
             elif isinstance(option, _Part):
                 for key in keys:
                     name = key if isinstance(key, str) else None
-                    place = replace(option.place, is_of_listed_pod=True) if isinstance(key, _Pods) else option.place
+                    place = option.place
+                    if isinstance(key, _Pods):
+                        place = replace(place, is_of_listed_pod=True, guards=key.read.guards)
+                    elif isinstance(key, _PodName):
+                        place = replace(place, guards=key.guards)
                     selected += self._select_key(_Part(option.shape, place), name)
             else:
                 selected.append(option if isinstance(option, Choices) else None)
@@ -387,8 +454,35 @@ def _join(operands: _Options) -> _Options:
     return joined if len(lists) + len(pods) == len(operands) else [None, *joined]
 
 
-def _has_containers(option: object) -> bool:
-    return isinstance(option, _Part) and isinstance(option.shape, Each) and option.shape.kind == "container"
+def _describe_key(option: object) -> _PodName | _ContainerName | None:
+    """Return what iterating over a mapping gives."""
+    kind = option.shape.kind if isinstance(option, _Part) and isinstance(option.shape, Each) else ""
+    if kind == "pod":
+        return _PodName()
+    return _ContainerName() if kind == "container" else None
+
+
+def _may_name_pod(option: object) -> bool:
+    if isinstance(option, _Pods):
+        return not option.depth and not option.has_containers
+    return isinstance(option, _PodName | str)
+
+
+def _narrow(variables: Mapping[str, _Options], test: ast.expr, *, outcome: bool) -> dict[str, _Options]:
+    """Return what the variables may be where a test has had this outcome."""
+    narrowed = dict(variables)
+    for variable in variables.keys() & {node.id for node in ast.walk(test) if isinstance(node, ast.Name)}:
+        guard = Guard(variable, test, outcome)
+        options: _Options = []
+        for option in variables[variable]:
+            if isinstance(option, _PodName):
+                options.append(_PodName((*option.guards, guard)))
+            elif isinstance(option, _Pods) and _may_name_pod(option):
+                options.append(replace(option, read=replace(option.read, guards=(*option.read.guards, guard))))
+            elif not (isinstance(option, str) and guard.excludes(option)):
+                options.append(option)
+        narrowed[variable] = options
+    return narrowed
 
 
 def _is_list(part: _Part) -> bool:

@@ -41,7 +41,7 @@ def find_unstarted(
     absences = read_absences()
     found = []
     for pod in dict.fromkeys(pod for absent in absences.values() for pod in absent):
-        of_pod = [read for read in pod_reads if read.pod in (None, pod)]
+        of_pod = [read for read in pod_reads if read.may_be_of(pod)]
         steps = [step for step in absences if any(read.step in (None, str(step)) for read in of_pod)]
         if not steps or all(_get_field(read) in FROM_SPEC for read in of_pod):
             continue

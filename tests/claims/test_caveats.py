@@ -134,6 +134,30 @@ def test_a_row_warns_about_its_values_with_a_remedy(warn, name):
     assert warn(expression, cases=REAL if ROWS[name].real_images else "") == ""
 
 
+@pytest.mark.parametrize(
+    "template",
+    [
+        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p != {out!r})",
+        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p not in [{out!r}])",
+        "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p == {kept!r})",
+        "all(steps.a.pods[p].restarts == 0 for p in [{kept!r}])",
+        "all(p not in steps.a.killed for p in steps.a.pods if p != {out!r})",
+        "all(steps.a.pods[p].restarts == 1 for p in steps.a.killed if p != {out!r})",
+    ],
+)
+def test_the_substitutions_of_an_excluded_pod_get_no_warning(warn, template):
+    program = {"command": ["server"]}
+
+    assert warn(template.format(out="web", kept="other"), container=program) == ""
+    assert "program of web" in warn(template.format(out="other", kept="web"), container=program)
+
+
+def test_a_filter_can_keep_a_static_pod_by_the_name_that_it_has_on_the_node(warn):
+    expression = "all(steps.a.pods[p].restarts == 0 for p in steps.a.pods if p == 'web-node')"
+
+    assert "program of web" in warn(expression, container={"command": ["server"]})
+
+
 def list_names(shape, owner="stage"):
     if isinstance(shape, Each):
         return list_names(shape.item or {}, shape.kind or owner)

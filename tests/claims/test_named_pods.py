@@ -365,6 +365,48 @@ def test_a_claim_that_holds_for_a_pod_that_never_started_has_a_warning_unless_it
     assert list_warned(judgement) == warned
 
 
+SPARED = "steps.start.pods[p].reason != 'Evicted'"
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        f"all({SPARED} for p in steps.start.pods if p != {{out!r}})",
+        f"all({SPARED} for p in sorted(steps.start.pods) if p not in ['large', {{out!r}}])",
+        f"all({SPARED} for p in steps.start.pods if not {{out!r}} == p and steps.start.pods[p].reason != 'Other')",
+        f"all({SPARED} for p in steps.start.pods if p[:4] != {{out!r}}[:4])",
+        f"all({SPARED} for p in steps.start.pods if p == {{kept!r}})",
+        f"all({SPARED} for p in steps.start.pods if p in ('large', {{kept!r}}))",
+        f"all({SPARED} for p in ['large', {{kept!r}}])",
+        f"all({SPARED} for p in ['small', 'pending'] if p != {{out!r}})",
+        f"all({SPARED} for p in [q for q in steps.start.pods if q != {{out!r}}])",
+        f"all(p == {{out!r}} or {SPARED} for p in steps.start.pods)",
+        f"all({SPARED} if p != {{out!r}} else True for p in steps.start.pods)",
+        "all(p not in steps.start.evicted for p in steps.start.pods if p != {out!r})",
+        "len([p for p in steps.start.evicted if p != {out!r}]) == 0",
+    ],
+)
+def test_an_excluded_pod_that_never_started_gets_no_warning(template):
+    excluded, included = judge(
+        template.format(out="pending", kept="small"), template.format(out="small", kept="pending")
+    )
+
+    assert (excluded.verdict, list_warned(excluded)) == (Verdict.HELD, set())
+    assert (included.verdict, list_warned(included)) == (Verdict.HELD, {"pending"})
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"all({SPARED} for p in steps.start.pods if p != 'pending' or minor > 1)",
+        f"all({SPARED} for q in steps.start.pods if q != 'pending' for p in steps.start.pods)",
+        f"all({SPARED} for p in steps.start.pods if p != 'pending') and all({SPARED} for p in steps.start.pods)",
+    ],
+)
+def test_a_pod_that_is_read_despite_a_filter_keeps_its_warning(text):
+    assert list_warned(judge(text)[0]) == {"pending"}
+
+
 def test_the_keys_of_containers_are_no_entries_of_killed_containers():
     template = "all({} not in steps.start.killed_containers for name in steps.start.pods.dead.containers)"
     bare, whole = judge(template.format("name"), template.format("'dead/' + name"))
